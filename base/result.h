@@ -39,6 +39,8 @@ class [[nodiscard]] Result {
   }
   // NOLINTEND(google-explicit-constructor)
 
+  // Asio's co_spawn and use_future pass such a Result beside an exception.
+  explicit Result() : Result(Unknown("an exception was thrown instead of a result")) {}
   Result(const Result&) = default;
   Result& operator=(const Result&) = default;
   ~Result() = default;

@@ -20,8 +20,8 @@ set_target_properties(keel PROPERTIES EXCLUDE_FROM_ALL TRUE)
 file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc)
 file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)
 keel_library(keel_client DEPS base net api releases SOURCES ${sources} ${live_sources})
-# Only live config and services need the JSON library, which takes long to compile.
-set_source_files_properties(${live_sources} PROPERTIES UNITY_GROUP live)
+# Only these files need the JSON library, which takes long to compile.
+set_source_files_properties(fields.cc ${live_sources} PROPERTIES UNITY_GROUP live)
 # tests/system/clients links copies of these files with planted bugs in their place.
 set_source_files_properties(core/calls.cc core/watch_state.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(keel_client PUBLIC include)

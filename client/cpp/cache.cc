@@ -9,15 +9,14 @@
 #include "keel/kv.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 // The callbacks hold it weakly, so that the watch ends with the Cache.
 class Cache::State : public std::enable_shared_from_this<State> {
  public:
-  State(const Client* client, ViewOptions options, size_t values_max)
-      : client_(client), options_(std::move(options)), values_max_(values_max) {}
+  State(Kv kv, size_t values_max) : kv_(std::move(kv)), values_max_(values_max) {}
 
-  [[nodiscard]] Dispatcher* core() const { return client_->core(); }
+  [[nodiscard]] Dispatcher* core() const { return kv_.view().core; }
   [[nodiscard]] uint64_t hits() const { return hits_; }
   [[nodiscard]] uint64_t misses() const { return misses_; }
 
@@ -30,14 +29,14 @@ class Cache::State : public std::enable_shared_from_this<State> {
   }
 
   Operation StartRead(const std::string& key, Done<Stored> done) {
-    return Kv(client_, options_)
-        .StartGet(GetRequest{.range = KeyRange::One(key)},
-                  [weak = weak_from_this(), done = std::move(done)](Result<GetResult> got) mutable {
-                    if (!got.ok()) return done(got.status());
-                    if (got->kvs.empty()) return done(std::optional<std::string>());
-                    if (const auto self = weak.lock()) self->OnRead(*got);
-                    done(std::optional<std::string>(std::move(got->kvs[0].value)));
-                  });
+    return kv_.StartGet(
+        GetRequest(KeyRange::One(key)),
+        [weak = weak_from_this(), done = std::move(done)](Result<GetResult> got) mutable {
+          if (!got.ok()) return done(got.status());
+          if (got->kvs.empty()) return done(std::optional<std::string>());
+          if (const auto self = weak.lock()) self->OnRead(*got);
+          done(std::optional<std::string>(std::move(got->kvs[0].value)));
+        });
   }
 
  private:
@@ -46,11 +45,11 @@ class Cache::State : public std::enable_shared_from_this<State> {
   void OnRead(const GetResult& got) {
     if (watched_.IsNone()) {
       watched_ = got.header.revision;
-      watcher_.emplace(client_,
+      watcher_.emplace(kv_,
                        WatchRequest{.range = KeyRange::All(),
                                     .start = watched_.Next(),
                                     .cluster_id = got.header.cluster_id},
-                       options_, [weak = weak_from_this()](const Result<WatchBatch>& batch) {
+                       [weak = weak_from_this()](const Result<WatchBatch>& batch) {
                          if (const auto self = weak.lock()) self->OnBatch(batch);
                        });
     }
@@ -75,8 +74,7 @@ class Cache::State : public std::enable_shared_from_this<State> {
     }
   }
 
-  const Client* const client_;
-  const ViewOptions options_;
+  const Kv kv_;
   const size_t values_max_;
   std::atomic<uint64_t> hits_ = 0;
   std::atomic<uint64_t> misses_ = 0;
@@ -87,8 +85,7 @@ class Cache::State : public std::enable_shared_from_this<State> {
   std::optional<Watcher> watcher_;
 };
 
-Cache::Cache(const Client* client, ViewOptions options, size_t values_max)
-    : state_(std::make_shared<State>(client, std::move(options), values_max)) {}
+Cache::Cache(const Kv& kv, size_t values_max) : state_(std::make_shared<State>(kv, values_max)) {}
 
 uint64_t Cache::hits() const { return state_->hits(); }
 uint64_t Cache::misses() const { return state_->misses(); }
@@ -99,13 +96,14 @@ Cache::Stored Cache::GetStored(const std::string& key) const {
       *state_->core(), [&](Done<Stored> done) { state_->StartRead(key, std::move(done)); });
 }
 
-Operation Cache::StartGet(const std::string& key, Done<Stored> done) const {
-  std::optional<std::string> value = state_->Find(key);
-  if (!value.has_value()) return state_->StartRead(key, std::move(done));
+Operation Cache::StartGet(const std::shared_ptr<State>& state, const std::string& key,
+                          Done<Stored> done) {
+  std::optional<std::string> value = state->Find(key);
+  if (!value.has_value()) return state->StartRead(key, std::move(done));
   // A handler must not run inside the call that starts its operation.
-  state_->core()->executor().Post(
+  state->core()->executor().Post(
       [done = std::move(done), value = std::move(value)]() mutable { done(std::move(value)); });
   return {};
 }
 
-}  // namespace keel::client
+}  // namespace keel

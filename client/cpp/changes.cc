@@ -8,7 +8,7 @@
 
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -26,13 +26,12 @@ Revision ExpectedRevision(const Change& change) {
 
 Txn::Step WriteStep(const Change& change, bool previous) {
   if (!change.after.has_value()) {
-    return DeleteRequest{.range = KeyRange::One(change.key), .previous = previous};
+    return DeleteRequest(KeyRange::One(change.key), {.previous = previous});
   }
-  return PutRequest{.key = change.key,
-                    .value = change.after->value,
-                    .lease = change.after->lease,
-                    .expires_at_ms = change.after->expires_at_ms,
-                    .previous = previous};
+  return PutRequest(change.key, change.after->value,
+                    {.lease = change.after->lease,
+                     .expires_at_ms = change.after->expires_at_ms,
+                     .previous = previous});
 }
 
 // Writes all of the changes, or else reads all of their keys.
@@ -42,7 +41,7 @@ Txn GuardedTxn(std::span<const Change> changes, std::span<const KeyValue> unchan
   for (const Change& change : changes) {
     txn.If(ModRevisionOf(change.key) == ExpectedRevision(change));
     txn.Then(WriteStep(change, /*previous=*/false));
-    txn.Else(GetRequest{.range = KeyRange::One(change.key)});
+    txn.Else(GetRequest(KeyRange::One(change.key)));
   }
   return txn;
 }
@@ -210,7 +209,7 @@ WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
   }
   // No revision is below zero, so that compare never holds.
   const Revision limit = options.only_checks ? Revision() : options.read_at.Next();
-  KeyRange keys{.begin = changes.front().key, .end = changes.back().key};
+  KeyRange keys{changes.front().key, changes.back().key};
   if (!options.unchanged.empty()) {
     keys.begin = std::min(keys.begin, options.unchanged.front().key);
     keys.end = std::max(keys.end, options.unchanged.back().key);
@@ -231,4 +230,4 @@ WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
   return report;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,13 +1,15 @@
 #include "keel/client.h"
 
+#include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
-#include "net/transport/grpc_wire.h"
 
-namespace keel::client {
+namespace keel {
 
 std::string_view Version() { return KEEL_VERSION; }
 
-Client::Client(Options options) : core_(std::make_unique<Dispatcher>(std::move(options))) {}
+Client::Client(Options options) : Client(std::make_unique<Dispatcher>(std::move(options))) {}
+
+Client::Client(std::unique_ptr<Dispatcher> core) : Kv(View(core.get())), core_(std::move(core)) {}
 
 Client::~Client() = default;
 
@@ -21,14 +23,11 @@ void Client::RunReady() { core_->executor().RunReady(); }
 
 void Client::Stop() { core_->executor().Stop(); }
 
-View::View(const Client* client, ViewOptions options)
-    : core(client->core()),
-      prefix(client->core()->options().prefix + options.prefix),
-      timeout(options.timeout.value_or(core->options().timeout)),
-      read(options.read.value_or(core->options().read)),
-      target(std::move(options.target)) {
-  if (!options.note.empty()) metadata.emplace_back("keel-note", net::PercentEncode(options.note));
-}
+View::View(Dispatcher* client)
+    : core(client),
+      prefix(core->options().prefix),
+      timeout(core->options().timeout),
+      read(core->options().read) {}
 
 void Operation::Cancel() const {
   if (instead != nullptr) return instead->CancelOperation();
@@ -42,4 +41,22 @@ Status internal::CheckMayWait(const Dispatcher& core) {
       "itself: pass a completion token instead");
 }
 
-}  // namespace keel::client
+void internal::WaitFor(OnceCallback<Task> start) {
+  struct Waiting {
+    Mutex mutex;
+    ConditionVariable wake;
+    bool has_ended KEEL_GUARDED_BY(mutex) = false;
+  };
+  const auto waiting = std::make_shared<Waiting>();
+  start([waiting] {
+    {
+      const MutexLock lock(&waiting->mutex);
+      waiting->has_ended = true;
+    }
+    waiting->wake.NotifyOne();
+  });
+  const MutexLock lock(&waiting->mutex);
+  while (!waiting->has_ended) waiting->wake.Wait(&waiting->mutex);
+}
+
+}  // namespace keel

@@ -4,7 +4,7 @@
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -35,4 +35,4 @@ Operation Cluster::StartList(MemberListRequest request, Done<Result<MembersResul
                                                      ToMembers);
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,15 +1,16 @@
 #include "keel/election.h"
 
+#include <thread>
+
 #include "api/v3electionpb/v3election.pb.h"
 #include "client/cpp/core/convert.h"
-#include "client/cpp/core/held_lease.h"
 #include "client/cpp/core/home_cluster.h"
 #include "client/cpp/core/lock_queue.h"
 #include "client/cpp/core/view_call.h"
 #include "keel/kv.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -20,39 +21,40 @@ Route ForElections() { return {.kind = Route::Kind::kPreferLeader}; }
 
 }  // namespace
 
-Result<Election> Election::Campaign(const Client* client, std::string name, std::string value) {
-  return Campaign(client, std::move(name), std::move(value), Options{});
+Operation Election::StartCampaign(const Kv& kv, const std::string& name, std::string value,
+                                  AcquireOptions options, Done<Result<Election>> done) {
+  return Lock::StartAcquire(kv, name, std::move(value), options,
+                            [view = kv.view(), done = std::move(done)](Result<Lock> lock) mutable {
+                              lock.ok() ? done(Election(view, std::move(*lock)))
+                                        : done(lock.status());
+                            });
 }
 
-Result<Election> Election::Campaign(const Client* client, std::string name, std::string value,
-                                    Options options) {
-  KEEL_ASSIGN_OR_RETURN(
-      Lock lock, Lock::AwaitTurn(client, std::move(name), std::move(value), std::move(options)));
-  return Election(std::move(lock));
-}
-
-Status Election::Proclaim(std::string value) {
-  if (lock_.client_ == nullptr)
-    return FailedPrecondition("this client is no longer elected: campaign again");
-  const View view(lock_.client_, lock_.view_);
+std::function<Operation(Done<Status>)> Election::PlanProclaim(std::string value) const {
+  if (lock_.holder_ == nullptr) {
+    return [](Done<Status> done) {
+      done(FailedPrecondition("this client is no longer elected: campaign again"));
+      return Operation();
+    };
+  }
   v3electionpb::ProclaimRequest request;
   v3electionpb::LeaderKey* const leader = request.mutable_leader();
-  leader->set_name(view.prefix + key().substr(0, key().rfind('/')));
-  leader->set_key(view.prefix + key());
+  leader->set_name(view_.prefix + key().substr(0, key().rfind('/')));
+  leader->set_key(view_.prefix + key());
   leader->set_rev(static_cast<int64_t>(revision().value()));
   leader->set_lease(static_cast<int64_t>(lease().value()));
   request.set_value(std::move(value));
-  return internal::Await<Status>(*view.core, [&](Done<Status> done) {
-    StartCall<v3electionpb::ProclaimResponse>(
+  return [view = view_, request](Done<Status> done) {
+    return StartCall<v3electionpb::ProclaimResponse>(
         view, kProclaim, ForElections(), request, std::move(done),
         [](const v3electionpb::ProclaimResponse* /*response*/) { return Status(); });
-  });
+  };
 }
 
-Operation Elections::StartLeader(LeaderRequest request,
+Operation Elections::StartLeader(std::string request,
                                  Done<Result<std::optional<KeyValue>>> done) const {
   v3electionpb::LeaderRequest to;
-  to.set_name(view_.prefix + QueueName(request.name, view_.core->options().etcd_locks));
+  to.set_name(view_.prefix + QueueName(request, view_.core->options().etcd_locks));
   // The server reports "nobody is elected" as an error; the caller gets an empty result.
   Done<Result<std::optional<KeyValue>>> then =
       [queue = to.name(), done = std::move(done)](Result<std::optional<KeyValue>> answer) mutable {
@@ -72,19 +74,20 @@ Operation Elections::StartLeader(LeaderRequest request,
 Status Elections::Observe(const std::string& name,
                           const std::function<bool(const KeyValue&)>& on_leader) const {
   if (!on_leader) return InvalidArgument("Observe() needs a function that takes the leader");
-  ViewOptions patient = WithTimeout(options_, Milliseconds(0));
-  // Another member could return an earlier leader.
-  patient.read = ReadMode::kLinearizable;
+  // Another member could return an earlier leader, so the reads are linearizable.
+  const Kv patient = Kv(view_).WithTimeout(Milliseconds(0)).WithReadMode(ReadMode::kLinearizable);
   const std::string queue = QueueName(name, view_.core->options().etcd_locks);
   // The client with the oldest key is elected.
-  const GetRequest oldest{.range = KeyRange::Prefix(queue + "/"),
-                          .limit = 1,
-                          .order = GetRequest::Order::kAscend,
-                          .order_by = GetRequest::Target::kCreate};
+  const GetRequest oldest(
+      KeyRange::Prefix(queue + "/"),
+      {.limit = 1, .order = GetRequest::Order::kAscend, .order_by = GetRequest::Target::kCreate});
   KeyValue leader;
   while (true) {
-    Result<GetResult> read = Kv(client_, patient).Get(oldest);
-    if (PauseIfLoginWasUnchecked(read.status())) continue;
+    Result<GetResult> read = patient.Get(oldest);
+    if (WasLoginUnchecked(read.status())) {
+      std::this_thread::sleep_for(kLoginPause);
+      continue;
+    }
     if (!read.ok()) return ExplainQueueDenial(read.status(), view_.prefix + queue);
     const GetResult& found = *read;
     KeyRange changing = oldest.range;
@@ -92,11 +95,11 @@ Status Elections::Observe(const std::string& name,
       changing = KeyRange::One(found.kvs[0].key);
       if (leader != found.kvs[0] && !on_leader(leader = found.kvs[0])) return {};
     }
-    Watcher watcher(client_, {.range = changing, .start = found.header.revision.Next()}, patient);
+    Watcher watcher(patient, {.range = changing, .start = found.header.revision.Next()});
     const Status changed = watcher.Next().status();
     // After a compaction or a restore, the next read returns the current leader.
     if (!changed.ok() && !NeedsNewRead(changed)) return changed;
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -15,7 +15,7 @@
 #include "keel/pages.h"
 #include "net/io/system_clock.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -83,7 +83,7 @@ class History::StateReader {
       : history_(history),
         unread_(range),
         at_(at),
-        pages_(history->MakeKv().List({.range = range, .revision = at}, kDiffPageKeys)) {}
+        pages_(history->MakeKv().List({range, {.revision = at}}, kDiffPageKeys)) {}
 
   // Afterwards the reader has keys, unless the range has ended.
   Status Fill() {
@@ -199,12 +199,8 @@ Operation History::StartListKept(ListKeptRequest /*request*/,
       });
 }
 
-Kv History::MakeKv() const {
-  ViewOptions options = options_.view;
-  // A member that lags would refuse a revision that another member has returned.
-  options.read = ReadMode::kLinearizable;
-  return Kv(client_, std::move(options));
-}
+// A member that lags would refuse a revision that another member has returned.
+Kv History::MakeKv() const { return Kv(view_).WithReadMode(ReadMode::kLinearizable); }
 
 Status History::ReportRead(size_t count) const {
   return !options_.on_read || options_.on_read(count) ? Status() : Cancelled("interrupted");
@@ -212,7 +208,7 @@ Status History::ReportRead(size_t count) const {
 
 // The cluster also checks here that the user may read the range, which an archive cannot do.
 Result<Revision> History::ReadCurrentRevision(const KeyRange& range) const {
-  KEEL_ASSIGN_OR_RETURN(const GetResult got, MakeKv().Get({.range = range, .count_only = true}));
+  KEEL_ASSIGN_OR_RETURN(const GetResult got, MakeKv().Get(range, {.count_only = true}));
   return got.header.revision;
 }
 
@@ -338,4 +334,4 @@ Result<DiffResult> History::Diff(const DiffRequest& request) const {
   return result;
 }
 
-}  // namespace keel::client
+}  // namespace keel

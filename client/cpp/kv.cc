@@ -7,8 +7,9 @@
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"
 #include "keel/pages.h"
+#include "net/transport/grpc_wire.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -20,7 +21,6 @@ constexpr Method kCompact{
     .path = "/etcdserverpb.KV/Compact", .retry = Retry::kOnce, .length = Length::kUnlimited};
 constexpr const char* kEtcdTxnPath = "/etcdserverpb.KV/Txn";
 constexpr const char* kKeelTxnPath = "/keel.api.KV/Txn";
-constexpr uint64_t kPageSize = 1'000;
 
 Route ForWrites() { return {.kind = Route::Kind::kPreferLeader}; }
 
@@ -60,8 +60,39 @@ Done<Result<Answer>> ExplainKeelTxnErrors(std::string prefix, Done<Result<Answer
 
 }  // namespace
 
+Kv Kv::WithPrefix(std::string_view prefix) const {
+  Kv copy = *this;
+  copy.view_.prefix += prefix;
+  return copy;
+}
+
+Kv Kv::WithTimeout(Milliseconds timeout) const {
+  Kv copy = *this;
+  copy.view_.timeout = timeout;
+  return copy;
+}
+
+Kv Kv::WithReadMode(ReadMode mode) const {
+  Kv copy = *this;
+  copy.view_.read = mode;
+  return copy;
+}
+
+Kv Kv::WithTarget(Target target) const {
+  Kv copy = *this;
+  copy.view_.target = std::move(target);
+  return copy;
+}
+
+Kv Kv::WithNote(std::string_view note) const {
+  Kv copy = *this;
+  copy.view_.metadata.clear();
+  if (!note.empty()) copy.view_.metadata.emplace_back("keel-note", net::PercentEncode(note));
+  return copy;
+}
+
 Operation Kv::StartGet(std::string key, Done<Result<std::optional<KeyValue>>> done) const {
-  return StartGet(GetRequest{.range = KeyRange::One(std::move(key))},
+  return StartGet(GetRequest(KeyRange::One(std::move(key))),
                   [done = std::move(done)](Result<GetResult> answer) mutable {
                     if (!answer.ok()) return done(answer.status());
                     std::optional<KeyValue> found;
@@ -71,7 +102,7 @@ Operation Kv::StartGet(std::string key, Done<Result<std::optional<KeyValue>>> do
 }
 
 Operation Kv::StartDelete(std::string key, Done<Result<DeleteResult>> done) const {
-  return StartDelete(DeleteRequest{.range = KeyRange::One(std::move(key))}, std::move(done));
+  return StartDelete(DeleteRequest(KeyRange::One(std::move(key))), std::move(done));
 }
 
 Operation Kv::StartGet(GetRequest request, Done<Result<GetResult>> done) const {
@@ -121,12 +152,13 @@ Operation Kv::StartAdd(AddRequest request, Done<Result<AddResult>> done) const {
   return StartCommit(Txn().Then(std::move(request)), WithFirstAnswer(std::move(done)));
 }
 
-Operation Kv::StartRenew(RenewKeyRequest request, Done<Result<PutResult>> done) const {
+Operation Kv::StartRenew(PutRequest request, Done<Result<PutResult>> done) const {
   // A renewal must not delete the key at once. The server refuses a negative TTL.
-  const Milliseconds ttl = request.ttl.count() == 0 ? Milliseconds(-1) : request.ttl;
+  if (request.ttl == Milliseconds(0)) request.ttl = Milliseconds(-1);
+  request.ignore_value = true;
   Txn txn;
   txn.If(Exists(request.key));
-  txn.Then(PutRequest{.key = std::move(request.key), .ttl = ttl, .ignore_value = true});
+  txn.Then(std::move(request));
   return StartCommit(std::move(txn), [done = std::move(done)](Result<TxnResult> answer) mutable {
     if (!answer.ok()) return done(answer.status());
     if (!answer->succeeded) return done(NotFound("the key has expired, or it has never existed"));
@@ -135,7 +167,7 @@ Operation Kv::StartRenew(RenewKeyRequest request, Done<Result<PutResult>> done) 
 }
 
 Operation Kv::StartTimeToLive(std::string key, Done<Result<TtlResult>> done) const {
-  const Txn read = Txn().Then(GetRequest{.range = KeyRange::One(std::move(key))});
+  const Txn read = Txn().Then(GetRequest(KeyRange::One(std::move(key))));
   return StartCall<api::TxnResponse>(
       view_, {.path = kKeelTxnPath, .retry = Retry::kRead}, ForWrites(), Encode(view_.prefix, read),
       ExplainKeelTxnErrors(view_.prefix, std::move(done)), [](api::TxnResponse* response) {
@@ -152,21 +184,19 @@ Operation Kv::StartTimeToLive(std::string key, Done<Result<TtlResult>> done) con
       });
 }
 
-Operation Kv::StartSwap(SwapRequest request, Done<Result<SwapResult>> done) const {
+Txn Kv::PlanSwap(std::string key, Revision expected, std::optional<std::string> value,
+                 SwapOptions options) {
   Txn txn;
-  txn.If(ModRevisionOf(request.key) == request.expected);
-  txn.Else(GetRequest{.range = KeyRange::One(request.key)});
-  if (request.value.has_value()) {
-    const bool keeps_expiry =
-        !request.expected.IsNone() && request.lease.IsNone() && !request.ttl.has_value();
-    txn.Then(PutRequest{.key = request.key,
-                        .value = std::move(*request.value),
-                        .lease = request.lease,
-                        .ttl = request.ttl,
-                        .ignore_lease = keeps_expiry});
-  } else {
-    txn.Then(DeleteRequest{.range = KeyRange::One(request.key)});
-  }
+  txn.If(ModRevisionOf(key) == expected);
+  txn.Else(GetRequest(KeyRange::One(key)));
+  if (!value.has_value()) return std::move(txn).Then(DeleteRequest(KeyRange::One(std::move(key))));
+  const bool keeps_expiry = !expected.IsNone() && options.lease.IsNone() && !options.ttl;
+  return std::move(txn).Then(
+      PutRequest(std::move(key), std::move(*value),
+                 {.lease = options.lease, .ttl = options.ttl, .ignore_lease = keeps_expiry}));
+}
+
+Operation Kv::StartSwap(Txn txn, Done<Result<SwapResult>> done) const {
   return StartCommit(std::move(txn), [done = std::move(done)](Result<TxnResult> answer) mutable {
     if (!answer.ok()) return done(answer.status());
     SwapResult result{.header = answer->header, .swapped = answer->succeeded};
@@ -189,12 +219,8 @@ Operation Kv::StartCompact(CompactRequest request, Done<Result<CompactResult>> d
       });
 }
 
-Pages Kv::List(KeyRange range) const {
-  return List(GetRequest{.range = std::move(range)}, kPageSize);
-}
-
 Pages Kv::List(GetRequest request, uint64_t page_size) const {
   return {*this, std::move(request), page_size};
 }
 
-}  // namespace keel::client
+}  // namespace keel

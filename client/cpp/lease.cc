@@ -8,28 +8,25 @@
 #include "client/cpp/core/held_lease.h"
 #include "client/cpp/core/home_cluster.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
-constexpr Milliseconds kRevokeTimeout{1'000};
 constexpr uint64_t kRenewUsMin = 200'000;
 // Before the first renewal has returned the lease's time to live, it is assumed to be no longer
 // than this.
 constexpr uint64_t kFirstTtlUs = 3'000'000;
 
-ViewOptions AdaptiveTimeout(Milliseconds timeout) { return {.timeout = timeout}; }
-
 }  // namespace
 
 // Shared with the timers and with renewals that are still running.
 struct Lease::State : std::enable_shared_from_this<Lease::State> {
-  State(const Client* of, LeaseId name, std::function<void(const Status&)> callback)
-      : client(of), id(name), on_lost(of->core(), std::move(callback)) {}
+  State(const Kv& of, LeaseId name) : kv(of), core(of.view().core), id(name) {}
 
-  const Client* const client;
+  const Kv kv;
+  Dispatcher* const core;
   const LeaseId id;
-  Callback<const Status&> on_lost;
+  const std::shared_ptr<LossCallback> on_lost = std::make_shared<LossCallback>(core);
   bool revokes = false;  // whether End() revokes the lease; used only by the owner's thread
 
   // ---- any thread ----
@@ -54,41 +51,48 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
   }
 
   void Stop() {
-    client->core()->executor().Cancel(renewal_timer);
-    client->core()->executor().Cancel(expiry_timer);
+    core->executor().Cancel(renewal_timer);
+    core->executor().Cancel(expiry_timer);
+  }
+
+  // The owner's thread calls this.
+  void End() {
+    ended = true;
+    core->Post([self = shared_from_this()] { self->Stop(); });
+    on_lost->Close();
   }
 
   void AwaitExpiry() {
-    const uint64_t now_us = client->core()->NowUs();
+    const uint64_t now_us = core->NowUs();
     if (now_us >= certain_until_us) {
       std::string why = "the lease was not renewed in time and may have expired";
       if (!last_failure.ok()) why += "; the last failure: " + last_failure.ToString();
       return Lose(DeadlineExceeded(std::move(why)));
     }
-    expiry_timer = client->core()->executor().PostAfter(certain_until_us - now_us,
-                                                        [self = shared_from_this()] {
-                                                          // The lease may have been renewed since
-                                                          // the timer was set.
-                                                          if (!self->ended) self->AwaitExpiry();
-                                                        });
+    expiry_timer =
+        core->executor().PostAfter(certain_until_us - now_us, [self = shared_from_this()] {
+          // The lease may have been renewed since
+          // the timer was set.
+          if (!self->ended) self->AwaitExpiry();
+        });
   }
 
   void RenewAfter(uint64_t wait_us) {
-    renewal_timer = client->core()->executor().PostAfter(wait_us, [self = shared_from_this()] {
+    renewal_timer = core->executor().PostAfter(wait_us, [self = shared_from_this()] {
       if (!self->ended) self->Renew();
     });
   }
 
   void Renew() {
-    const uint64_t began_us = client->core()->NowUs();
-    Leases(client, AdaptiveTimeout(Milliseconds(static_cast<int64_t>(PeriodUs() / 1000))))
+    const uint64_t began_us = core->NowUs();
+    Leases(kv.WithTimeout(Milliseconds(static_cast<int64_t>(PeriodUs() / 1000))))
         .StartRenew({.id = id}, [self = shared_from_this(), began_us](Result<RenewResult> answer) {
           self->OnRenewed(began_us, answer);
         });
   }
 
   void OnRenewed(uint64_t began_us, const Result<RenewResult>& answer) {
-    if (ended || client->core()->closing()) return;
+    if (ended || core->closing()) return;
     if (answer.ok()) {
       if (const Status changed = home.CheckLease(answer->header); !changed.ok())
         return Lose(changed);
@@ -102,7 +106,7 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
       return RenewAfter(kRenewUsMin);
     }
     // Once alive() has returned false, it must never return true again.
-    if (client->core()->NowUs() < certain_until_us) {
+    if (core->NowUs() < certain_until_us) {
       ttl_us = ToUs(answer->ttl);
       certain_until_us = began_us + ttl_us;
     }
@@ -113,75 +117,88 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
     if (ended.exchange(true)) return;
     lost = true;
     Stop();
-    on_lost.Call(why);
+    on_lost->Lose(why);
   }
 
   [[nodiscard]] uint64_t PeriodUs() const { return std::max(kRenewUsMin, ttl_us / 3); }
 };
 
-Lease::Lease(std::shared_ptr<State> state) : state_(std::move(state)) {}
-
-Result<Lease> Lease::Grant(const Client* client, Options options) {
-  const uint64_t began_us = client->core()->NowUs();
-  KEEL_ASSIGN_OR_RETURN(const GrantResult granted, Leases(client).Grant({.ttl = options.ttl}));
-  options.ttl = granted.ttl;
-  options.revokes = true;
-  return StartRenewing(client, granted.id, std::move(options), began_us, granted.header.cluster_id);
+Operation Lease::StartGrant(const Kv& kv, LeaseOptions options, Done<Result<Lease>> done) {
+  const uint64_t began_us = kv.view().core->NowUs();
+  return Leases(kv).StartGrant(
+      {.ttl = options.ttl},
+      [kv, began_us, done = std::move(done)](const Result<GrantResult>& granted) mutable {
+        if (!granted.ok()) return done(granted.status());
+        done(Lease(kv, granted->id, {.ttl = granted->ttl, .revokes = true}, began_us,
+                   granted->header.cluster_id));
+      });
 }
 
-Lease Lease::Keep(const Client* client, LeaseId id, Options options) {
-  return StartRenewing(client, id, std::move(options), client->core()->NowUs(), 0);
+Lease Lease::Keep(const Kv& kv, LeaseId id, LeaseOptions options) {
+  return {kv, id, options, kv.view().core->NowUs(), 0};
 }
 
-Lease Lease::StartRenewing(const Client* client, LeaseId id, Options options, uint64_t renewed_us,
-                           uint64_t cluster_id) {
-  auto state = std::make_shared<State>(client, id, std::move(options.on_lost));
-  state->revokes = options.revokes;
-  state->home = HomeCluster(cluster_id);
-  state->certain_until_us = renewed_us + ToUs(options.ttl);
-  state->ttl_us = std::min(kFirstTtlUs, ToUs(options.ttl));
-  client->core()->executor().Post([state] { state->Start(); });
-  return Lease(std::move(state));
+Lease::Lease(const Kv& kv, LeaseId id, LeaseOptions options, uint64_t renewed_us,
+             uint64_t cluster_id)
+    : state_(std::make_shared<State>(kv, id)) {
+  state_->revokes = options.revokes;
+  state_->home = HomeCluster(cluster_id);
+  state_->certain_until_us = renewed_us + ToUs(options.ttl);
+  state_->ttl_us = std::min(kFirstTtlUs, ToUs(options.ttl));
+  state_->core->executor().Post([state = state_] { state->Start(); });
 }
 
 Lease::Lease(Lease&& other) noexcept = default;
 
 Lease& Lease::operator=(Lease&& other) noexcept {
   if (this != &other) {
-    (void)End(kRevokeTimeout);
+    (void)End(kReleaseTimeout);
     state_ = std::move(other.state_);
   }
   return *this;
 }
 
-Lease::~Lease() { (void)End(kRevokeTimeout); }
+Lease::~Lease() { (void)End(kReleaseTimeout); }
 
 LeaseId Lease::id() const { return state_ == nullptr ? LeaseId() : state_->id; }
 
 bool Lease::alive() const {
   if (state_ == nullptr || state_->lost) return false;
-  return state_->client->core()->NowUs() < state_->certain_until_us;
+  return state_->core->NowUs() < state_->certain_until_us;
+}
+
+void Lease::OnLost(std::function<void(const Status&)> on_lost) {
+  if (state_ != nullptr) state_->on_lost->Set(std::move(on_lost));
 }
 
 Status Lease::Revoke() {
   if (state_ != nullptr) state_->revokes = true;
-  return End(state_ == nullptr ? kRevokeTimeout : state_->client->core()->options().timeout);
+  return End(std::nullopt);
 }
 
-Status Lease::End(Milliseconds timeout) {
+Status Lease::End(std::optional<Milliseconds> timeout) {
   if (state_ == nullptr) return {};
-  const std::shared_ptr<State> state = std::move(state_);
-  state->ended = true;
-  state->client->core()->Post([state] { state->Stop(); });
-  state->on_lost.Close();
-  if (!state->revokes || state->gone) return {};
-  const Leases leases(state->client, AdaptiveTimeout(timeout));
-  if (state->client->core()->IsCurrent()) {
-    leases.StartRevoke({.id = state->id}, [](const Result<RevokeResult>& /*answer*/) {});
+  if (!state_->revokes) {
+    std::exchange(state_, nullptr)->End();
     return {};
   }
-  const Status status = leases.Revoke({.id = state->id}).status();
-  return status.code() == Code::kNotFound ? Status() : UnconfirmedRelease(status);
+  return AwaitUnlessOnIoThread(*state_->core,
+                               [&](Done<Status> done) { StartRevoke(timeout, std::move(done)); });
 }
 
-}  // namespace keel::client
+Operation Lease::StartRevoke(std::optional<Milliseconds> timeout, Done<Status> done) {
+  const std::shared_ptr<State> state = std::move(state_);
+  if (state != nullptr) state->End();
+  if (state == nullptr || state->gone) {
+    done({});
+    return {};
+  }
+  return Leases(timeout ? state->kv.WithTimeout(*timeout) : state->kv)
+      .StartRevoke(
+          {.id = state->id}, [done = std::move(done)](const Result<RevokeResult>& reply) mutable {
+            done(reply.status().code() == Code::kNotFound ? Status()
+                                                          : UnconfirmedRelease(reply.status()));
+          });
+}
+
+}  // namespace keel

@@ -4,7 +4,7 @@
 #include "client/cpp/core/view_call.h"
 #include "keel/lease.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -90,4 +90,4 @@ Operation Leases::StartList(LeaseListRequest /*request*/,
       });
 }
 
-}  // namespace keel::client
+}  // namespace keel

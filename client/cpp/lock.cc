@@ -6,7 +6,7 @@
 #include "client/cpp/core/loss_monitor.h"
 #include "client/cpp/core/view_call.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -14,107 +14,97 @@ constexpr Method kUnlock{.path = "/v3lockpb.Lock/Unlock",
                          .retry = Retry::kOnce,
                          .retry_without_session = Retry::kIdempotent};
 
-Route ForLocks() { return {.kind = Route::Kind::kPreferLeader}; }
-
-Operation StartUnlock(const View& view, const std::string& key, Done<Status> done) {
+Operation SendUnlock(const View& view, const std::string& key, Done<Status> done) {
   v3lockpb::UnlockRequest request;
   request.set_key(view.prefix + key);
   return StartCall<v3lockpb::UnlockResponse>(
-      view, kUnlock, ForLocks(), request, std::move(done),
+      view, kUnlock, {.kind = Route::Kind::kPreferLeader}, request, std::move(done),
       [](const v3lockpb::UnlockResponse* /*response*/) { return Status(); });
 }
 
 }  // namespace
 
-Result<Lock> Lock::Acquire(const Client* client, std::string name) {
-  return Acquire(client, std::move(name), Options{});
-}
-
-Result<Lock> Lock::Acquire(const Client* client, std::string name, Options options) {
-  return AwaitTurn(client, std::move(name), "", std::move(options));
-}
-
-Result<Lock> Lock::AwaitTurn(const Client* client, std::string name, std::string value,
-                             Options options) {
-  name = QueueName(name, client->core()->options().etcd_locks);
-  auto monitor = std::make_shared<LossMonitor>(client, options.view, std::move(options.on_lost));
-  KEEL_ASSIGN_OR_RETURN(HeldLease holding,
-                        LeaseFor(client, options.lease, options.ttl,
-                                 [monitor](const Status& why) { monitor->Lose(why); }));
-  // If waiting fails, the lease that was granted here is revoked with `holding`, which also deletes
-  // the key in the queue.
-  Result<Turn> turn = WaitInQueue(client, options.view,
-                                  {.name = name,
-                                   .lease = holding.id,
-                                   .keeps_lease = !options.lease.IsNone(),
-                                   .value = std::move(value),
-                                   .timeout = options.timeout});
-  if (!turn.ok()) {
-    return ExplainQueueDenial(turn.status(), View(client, options.view).prefix + name);
+class Lock::Holder {
+ public:
+  Holder(const Kv& kv, Turn turn)
+      : kv_(kv),
+        key_(std::move(turn.key)),
+        lease_(std::move(turn.own_lease)),
+        monitor_(std::make_shared<LossMonitor>(kv)) {
+    if (lease_.has_value())
+      lease_->OnLost([monitor = monitor_](const Status& why) { monitor->Lose(why); });
+    monitor_->Start(key_, turn.revision, turn.home);
   }
-  KEEL_RETURN_IF_ERROR(holding.CheckAlive());
-  Lock lock;
-  lock.client_ = client;
-  lock.view_ = std::move(options.view);
-  lock.key_ = std::move(turn->key);
-  lock.revision_ = turn->revision;
-  lock.lease_id_ = holding.id;
-  lock.lease_ = std::move(holding.own);
-  lock.monitor_ = std::move(monitor);
-  lock.monitor_->Start(lock.key_, lock.revision_, turn->home);
-  return lock;
-}
-
-Lock::Lock(Lock&& other) noexcept
-    : client_(std::exchange(other.client_, nullptr)),
-      view_(std::move(other.view_)),
-      key_(std::move(other.key_)),
-      revision_(other.revision_),
-      lease_id_(other.lease_id_),
-      lease_(std::move(other.lease_)),
-      monitor_(std::move(other.monitor_)) {}
-
-Lock& Lock::operator=(Lock&& other) noexcept {
-  if (this != &other) {
-    (void)End(kReleaseTimeout);
-    client_ = std::exchange(other.client_, nullptr);
-    view_ = std::move(other.view_);
-    key_ = std::move(other.key_);
-    revision_ = other.revision_;
-    lease_id_ = other.lease_id_;
-    lease_ = std::move(other.lease_);
-    monitor_ = std::move(other.monitor_);
+  Holder(const Holder&) = delete;
+  Holder& operator=(const Holder&) = delete;
+  ~Holder() {
+    if (!is_released_) (void)Release(kReleaseTimeout);
   }
-  return *this;
+
+  [[nodiscard]] Milliseconds timeout() const { return kv_.view().timeout; }
+  [[nodiscard]] LossMonitor& monitor() const { return *monitor_; }
+  [[nodiscard]] bool alive() const { return !monitor_->is_lost() && (!lease_ || lease_->alive()); }
+
+  Status Release(Milliseconds timeout) {
+    return AwaitUnlessOnIoThread(
+        *kv_.view().core, [&](Done<Status> done) { StartRelease(timeout, std::move(done)); });
+  }
+
+  Operation StartRelease(Milliseconds timeout, Done<Status> done) {
+    is_released_ = true;
+    monitor_->Close();
+    const View view = kv_.WithTimeout(timeout).view();
+    return SendUnlock(view, key_,
+                      [view = view, key = key_, lease = std::move(lease_),
+                       done = std::move(done)](const Status& status) mutable {
+                        // The caller's own lease would keep the key, and so keep all others out.
+                        if (!lease.has_value()) view.timeout = Milliseconds(0);
+                        if (!status.ok()) SendUnlock(view, key, [](const Status& /*status*/) {});
+                        RevokeAndThen(std::move(lease), [status, done = std::move(done)]() mutable {
+                          done(UnconfirmedRelease(status));
+                        });
+                      });
+  }
+
+ private:
+  const Kv kv_;
+  const std::string key_;
+  std::optional<Lease> lease_;
+  const std::shared_ptr<LossMonitor> monitor_;
+  bool is_released_ = false;
+};
+
+Operation Lock::StartAcquire(const Kv& kv, const std::string& name, std::string value,
+                             AcquireOptions options, Done<Result<Lock>> done) {
+  const std::string queue = QueueName(name, kv.view().core->options().etcd_locks);
+  return StartWaitInQueue(
+      kv, {.name = queue, .value = std::move(value), .options = options},
+      [kv, queue, done = std::move(done)](Result<Turn> turn) mutable {
+        if (!turn.ok()) return done(ExplainQueueDenial(turn.status(), kv.view().prefix + queue));
+        Lock lock;
+        lock.key_ = turn->key;
+        lock.revision_ = turn->revision;
+        lock.lease_ = turn->lease;
+        lock.holder_ = std::make_shared<Holder>(kv, std::move(*turn));
+        done(std::move(lock));
+      });
 }
 
-Lock::~Lock() { (void)End(kReleaseTimeout); }
+bool Lock::alive() const { return holder_ != nullptr && holder_->alive(); }
 
-bool Lock::alive() const {
-  return client_ != nullptr && !monitor_->is_lost() && (!lease_.has_value() || lease_->alive());
+void Lock::OnLost(std::function<void(const Status&)> on_lost) {
+  if (holder_ != nullptr) holder_->monitor().OnLost(std::move(on_lost));
 }
 
 Status Lock::Unlock() {
-  if (client_ == nullptr) return {};
-  return End(client_->core()->options().timeout);
+  const std::shared_ptr<Holder> holder = std::move(holder_);
+  return holder == nullptr ? Status() : holder->Release(holder->timeout());
 }
 
-Status Lock::End(Milliseconds timeout) {
-  const Client* const client = std::exchange(client_, nullptr);
-  if (client == nullptr) return {};
-  monitor_->Close();
-  View view(client, WithTimeout(view_, timeout));
-  const bool may_wait = !view.core->IsCurrent();
-  Status status;
-  if (may_wait) {
-    status = internal::Await<Status>(
-        *view.core, [&](Done<Status> done) { StartUnlock(view, key_, std::move(done)); });
-  }
-  // The caller's own lease would keep the key, and so keep all others out.
-  if (!lease_.has_value()) view.timeout = Milliseconds(0);
-  if (!may_wait || !status.ok()) StartUnlock(view, key_, [](const Status& /*status*/) {});
-  lease_.reset();
-  return UnconfirmedRelease(status);
+Operation Lock::StartUnlock(Holder* holder, Done<Status> done) {
+  if (holder != nullptr) return holder->StartRelease(holder->timeout(), std::move(done));
+  done({});
+  return {};
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -5,7 +5,7 @@
 #include "client/cpp/core/raw.h"
 #include "client/cpp/core/view_call.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -91,7 +91,7 @@ Operation Maintenance::StartHashKv(HashKvRequest request, Done<Result<HashResult
 keel::Status Maintenance::Snapshot(
     const std::function<keel::Status(const SnapshotPiece&)>& on_piece) const {
   if (!on_piece) return InvalidArgument("Snapshot() needs a function that takes the pieces");
-  RawStream stream(*client_, kSnapshot,
+  RawStream stream(Kv(view_), kSnapshot,
                    {.target = view_.target.value_or(Target::Any()), .timeout = view_.timeout});
   if (!stream.Write(etcdserverpb::SnapshotRequest())) return stream.status();
   stream.CloseWrites();
@@ -105,4 +105,4 @@ keel::Status Maintenance::Snapshot(
   return stream.status();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-namespace keel::client {
+#include "client/cpp/core/dispatcher.h"
+
+namespace keel {
 
 Pages::Pages(Kv kv, GetRequest request, uint64_t page_size)
     : kv_(std::move(kv)), request_(std::move(request)), left_(request_.limit) {
@@ -27,33 +29,51 @@ void Pages::Advance() {
   while (!finished_ && position_ >= page_.kvs.size()) Fetch();
 }
 
-Result<std::vector<KeyValue>> Pages::Next() {
-  if (!finished_) Fetch();
-  KEEL_RETURN_IF_ERROR(status_);
-  return std::exchange(page_.kvs, {});
+Operation Pages::StartNext(Done<Page> done) {
+  auto report = [this, done = std::move(done)]() mutable {
+    status_.ok() ? done(std::exchange(page_.kvs, {})) : done(status_);
+  };
+  std::optional<GetRequest> request = PlanFetch();
+  if (!request.has_value()) {
+    kv_.view().core->executor().Post(std::move(report));
+    return {};
+  }
+  return kv_.StartGet(std::move(*request),
+                      [this, report = std::move(report)](Result<GetResult> page) mutable {
+                        OnFetched(std::move(page));
+                        report();
+                      });
 }
 
 void Pages::Fetch() {
+  if (std::optional<GetRequest> request = PlanFetch()) OnFetched(kv_.Get(std::move(*request)));
+}
+
+// In a view, a range from "\0" includes the empty key, so the page after that key has it again.
+bool Pages::RepeatsEmptyKey() const {
+  return has_fetched_ && request_.order != GetRequest::Order::kDescend &&
+         request_.range.begin == KeyRange::All().begin;
+}
+
+std::optional<GetRequest> Pages::PlanFetch() {
   position_ = 0;
   page_.kvs.clear();
-  if (last_page_) {
-    finished_ = true;
-    return;
-  }
+  if (last_page_) finished_ = true;
+  if (finished_) return std::nullopt;
   GetRequest request = request_;
   if (left_ != 0) request.limit = std::min(left_, request.limit);
-  // In a view, a range from "\0" includes the empty key, so the page after that key has it again.
-  const bool repeats_empty_key = has_fetched_ && request.order != GetRequest::Order::kDescend &&
-                                 request.range.begin == KeyRange::All().begin;
-  if (repeats_empty_key) ++request.limit;
-  Result<GetResult> page = kv_.Get(std::move(request));
+  if (RepeatsEmptyKey()) ++request.limit;
+  return request;
+}
+
+void Pages::OnFetched(Result<GetResult> page) {
   if (!page.ok()) {
     status_ = page.status();
     finished_ = true;
     return;
   }
   page_ = std::move(*page);
-  if (repeats_empty_key)
+  if (RepeatsEmptyKey())
     std::erase_if(page_.kvs, [](const KeyValue& kv) { return kv.key.empty(); });
   has_fetched_ = true;
   if (std::exchange(request_.with_count, false)) count_ = page_.count;
@@ -75,4 +95,4 @@ void Pages::Fetch() {
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

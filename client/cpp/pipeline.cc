@@ -5,7 +5,7 @@
 
 #include "base/mutex.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Pipeline::State {
   explicit State(Options from) : options{std::max<size_t>(from.in_flight_max, 1)} {}
@@ -43,11 +43,11 @@ bool Pipeline::TakeRoom() {
   return true;
 }
 
-bool Pipeline::Put(PutRequest request) {
+bool Pipeline::Put(std::string key, std::string value, PutOptions options) {
   if (!TakeRoom()) return false;
-  kv_.StartPut(std::move(request), [state = state_](const Result<PutResult>& answer) {
-    state->OnDone(answer.status());
-  });
+  kv_.StartPut(
+      {std::move(key), std::move(value), options},
+      [state = state_](const Result<PutResult>& answer) { state->OnDone(answer.status()); });
   return true;
 }
 
@@ -59,9 +59,9 @@ bool Pipeline::Delete(DeleteRequest request) {
   return true;
 }
 
-bool Pipeline::Add(AddRequest request) {
+bool Pipeline::Add(std::string key, int64_t delta, Bounds bounds) {
   if (!TakeRoom()) return false;
-  kv_.StartAdd(std::move(request), [state = state_](const Result<AddResult>& answer) {
+  kv_.StartAdd({std::move(key), delta, bounds}, [state = state_](const Result<AddResult>& answer) {
     state->OnDone(answer.status());
   });
   return true;
@@ -86,4 +86,4 @@ uint64_t Pipeline::done() const {
   return state_->done;
 }
 
-}  // namespace keel::client
+}  // namespace keel

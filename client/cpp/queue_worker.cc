@@ -1,7 +1,7 @@
 #include "keel/queue_worker.h"
 
 #include <algorithm>
-#include <exception>
+#include <deque>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -10,199 +10,242 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/steps.h"
 #include "client/cpp/live/worker.h"
 
-namespace keel::client {
+namespace keel {
 
-class QueueWorker::Loop {
- public:
-  Loop(Kv kv, std::string queue, Function function, WorkOptions options)
-      : kv_(std::move(kv)),
-        queue_(std::move(queue)),
-        function_(std::move(function)),
-        on_error_(std::move(options.on_error)),
-        claim_(options.claim.count() > 0 ? ClampDuration(options.claim) : WorkOptions().claim),
-        slots_(std::max<size_t>(options.workers, 1)) {
-    for (size_t slot = 0; slot < std::max<size_t>(options.workers, 1); ++slot) {
-      workers_.emplace_back([this, slot] { RunTasks(slot); });
-    }
-    extender_ = std::thread([this] { ExtendClaims(); });
+namespace {
+
+using internal::TaskRun;
+using TaskRunner = std::function<void(const std::shared_ptr<TaskRun>&)>;
+
+constexpr std::chrono::hours kClaimWait{1};
+
+SettleRequest SettlementOf(const std::string& queue, const StoredTask& task) {
+  return {.queue = queue, .number = task.number, .claim = task.claim};
+}
+
+// The state that the slots of one worker share on the I/O thread.
+struct WorkerState {
+  void Report(const std::string& context, const Status& error) const {
+    const Status status = error.WithContext("queue " + request.queue + ": " + context);
+    const auto& on_error = request.kv.view().core->options().on_worker_error;
+    on_error ? on_error(status) : PrintWarning(status.ToString());
   }
-  Loop(const Loop&) = delete;
-  Loop& operator=(const Loop&) = delete;
-  ~Loop() { Stop(); }
+
+  internal::WorkRequest request;
+  TaskRunner run;
+  Done<Status> done;
+  size_t slots = 0;
+  // The kinds of error with which claims have failed since the last success.
+  std::set<ErrorKind> reported;
+};
+
+// Claims and runs one task after the other.
+class WorkerSlot final : public Steps {
+ public:
+  explicit WorkerSlot(std::shared_ptr<WorkerState> worker)
+      : Steps(worker->request.kv.view().core), worker_(std::move(worker)) {}
+
+ private:
+  void Begin() override { Claim(kClaimWait); }
+
+  void Claim(Milliseconds timeout) {
+    if (is_cancelled()) return End();
+    const ClaimRequest request{.queue = work().queue,
+                               .options = {.duration = work().options.claim, .timeout = timeout}};
+    running_ = work().kv.StartClaim(request, Then([this](Result<std::optional<StoredTask>> task) {
+                                      if (!task.ok()) return OnFailedClaim(task.status());
+                                      worker_->reported.clear();
+                                      task->has_value() ? Run(std::move(**task)) : Begin();
+                                    }));
+  }
+
+  // A read can be cancelled but a claim cannot, so a read waits for the end of an outage. The next
+  // claim does not wait for a task, so that its success is noted at once.
+  void OnFailedClaim(const Status& error) {
+    if (is_cancelled()) return End();
+    if (worker_->reported.insert(ErrorKindOf(error)).second) {
+      worker_->Report("cannot claim a task", error);
+    }
+    Pause(kPauseAfterFailure, [this] {
+      if (is_cancelled()) return End();
+      running_ =
+          work().kv.StartGet(work().queue + "/", Then([this](const auto& read) {
+                               read.ok() ? Claim(Milliseconds(0)) : OnFailedClaim(read.status());
+                             }));
+    });
+  }
+
+  void Run(StoredTask task) {
+    settlement_ = SettlementOf(work().queue, task);
+    const auto run = std::make_shared<TaskRun>(
+        work(), std::move(task), [this, self = shared_from_this()](Status status) {
+          core_->executor().Post([this, self, status = std::move(status)] { OnRun(status); });
+        });
+    run_ = run;
+    ExtendLater();
+    worker_->run(run);
+  }
+
+  // An extension waits for no reply. If the claim is lost, the commit of its task says so.
+  void ExtendLater() {
+    const Milliseconds claim = work().options.claim;
+    extension_timer_ = core_->executor().PostAfter(
+        ToUs(std::max(claim / 3, Milliseconds(1))), [this, claim, self = shared_from_this()] {
+          if (run_.expired()) return;
+          SettleRequest extend = settlement_;
+          extend.action = SettleRequest::Action::kExtend;
+          extend.duration = claim;
+          work().kv.WithTimeout(claim).StartCommit(Txn().Then(extend),
+                                                   [](const Result<TxnResult>& /*reply*/) {});
+          ExtendLater();
+        });
+  }
+
+  void OnRun(const Status& status) {
+    core_->executor().Cancel(extension_timer_);
+    if (status.ok()) return Begin();
+    const std::string name = "task " + std::to_string(settlement_.number);
+    worker_->Report(name, status);
+    if (ErrorKindOf(status) == ErrorKind::kClaimLost) return Begin();
+    // If the commit has succeeded after all, it has ended the claim, and the server refuses this.
+    const bool lacks_space = ErrorKindOf(status) == ErrorKind::kNoSpace;
+    settlement_.action =
+        lacks_space ? SettleRequest::Action::kRelease : SettleRequest::Action::kFail;
+    settlement_.error = status.message();
+    work().kv.StartCommit(
+        Txn().Then(settlement_), Then([=, this](const Result<TxnResult>& failed) {
+          if (!failed.ok()) worker_->Report("cannot fail " + name, failed.status());
+          lacks_space && !is_cancelled() ? Pause(kPauseAfterFailure, [this] { Begin(); }) : Begin();
+        }));
+  }
+
+  void End() {
+    if (--worker_->slots != 0) return;
+    worker_->run = nullptr;
+    worker_->done(Cancelled("the worker has stopped"));
+  }
+  [[nodiscard]] const internal::WorkRequest& work() const { return worker_->request; }
+
+  const std::shared_ptr<WorkerState> worker_;
+  std::weak_ptr<TaskRun> run_;
+  SettleRequest settlement_;
+  TimerId extension_timer_;
+};
+
+struct WorkerSlots final : Cancellable {
+  void CancelOperation() override {
+    for (const Operation& slot : slots) slot.Cancel();
+  }
+
+  std::vector<Operation> slots;
+};
+
+}  // namespace
+
+TaskRun::TaskRun(const WorkRequest& work, StoredTask claimed, Done<Status> on_end)
+    : task(std::move(claimed)),
+      txn(work.kv, SettlementOf(work.queue, task)),
+      done(std::move(on_end)) {}
+
+void TaskRun::Report(const std::exception_ptr& thrown, Status status) {
+  try {
+    if (thrown != nullptr) std::rethrow_exception(thrown);
+  } catch (const Error& error) {
+    status = error.status();
+  } catch (const std::exception& error) {
+    status = Unknown(error.what());
+  } catch (...) {
+    status = Unknown("the function has thrown an exception");
+  }
+  done(std::move(status));
+}
+
+Operation internal::StartWork(const WorkRequest& request, TaskRunner run, Done<Status> done) {
+  const size_t count = std::max<size_t>(request.options.workers, 1);
+  const auto worker = std::make_shared<WorkerState>(WorkerState{
+      .request = request, .run = std::move(run), .done = std::move(done), .slots = count});
+  Milliseconds& claim = worker->request.options.claim;
+  claim = claim.count() > 0 ? ClampDuration(claim) : WorkOptions().claim;
+  const auto all = std::make_shared<WorkerSlots>();
+  for (size_t i = 0; i < count; ++i)
+    all->slots.push_back(std::make_shared<WorkerSlot>(worker)->Start());
+  return {.instead = all};
+}
+
+class QueueWorker::Threads {
+ public:
+  Threads(const internal::WorkRequest& request, std::function<Status(TaskRun&)> run)
+      : run_(std::move(run)) {
+    for (size_t i = 0; i < std::max<size_t>(request.options.workers, 1); ++i) {
+      threads_.emplace_back([this] { RunTasks(); });
+    }
+    const auto add = [this](const std::shared_ptr<TaskRun>& task) {
+      const MutexLock lock(&mutex_);
+      tasks_.push_back(task);
+      wake_.NotifyOne();
+    };
+    work_ = StartWork(request, add, [this](const Status& /*end*/) {
+      const MutexLock lock(&mutex_);
+      has_ended_ = true;
+      wake_.NotifyAll();
+    });
+  }
+  Threads(const Threads&) = delete;
+  Threads& operator=(const Threads&) = delete;
+  ~Threads() { Stop(); }
 
   void Stop() {
-    std::call_once(stop_once_, [this] { JoinThreads(); });
+    std::call_once(stop_once_, [this] {
+      work_.Cancel();
+      for (std::thread& thread : threads_) thread.join();
+    });
   }
 
  private:
-  using Claimed = Result<std::optional<StoredTask>>;
-  static constexpr std::chrono::hours kClaimWait{1};
-  // The state of one thread.
-  struct Slot {
-    Operation call;
-    std::optional<SettleRequest> extension;  // set while a task runs
-  };
-
-  void JoinThreads() {
-    MutexLock lock(&mutex_);
-    is_stopping_ = true;
-    for (const Slot& slot : slots_) slot.call.Cancel();
-    wake_.NotifyAll();
-    lock.Unlock();
-    for (std::thread& worker : workers_) worker.join();
-    lock.Lock();
-    has_stopped_ = true;
-    wake_.NotifyAll();
-    lock.Unlock();
-    extender_.join();
-  }
-
-  void RunTasks(size_t slot) {
-    bool is_failing = false;
-    while (true) {
-      const Claimed task = is_failing ? ClaimAfterFailure(slot) : ClaimTask(slot, kClaimWait);
-      if (task.ok() && task->has_value()) RunTask(slot, **task);
-      if (AwaitStop(task.ok() ? Milliseconds(0) : kPauseAfterFailure)) return;
-      if (NoteClaimStatus(task.status())) Report("cannot claim a task", task.status());
-      is_failing = !task.ok();
-    }
-  }
-
-  // Returns true for the first error of its kind that any thread has had since the last success.
-  bool NoteClaimStatus(const Status& status) {
+  // Returns null once the worker has ended.
+  std::shared_ptr<TaskRun> Take() {
     const MutexLock lock(&mutex_);
-    if (status.ok()) reported_.clear();
-    return !status.ok() && reported_.insert(ErrorKindOf(status)).second;
+    while (tasks_.empty() && !has_ended_) wake_.Wait(&mutex_);
+    if (tasks_.empty()) return nullptr;
+    std::shared_ptr<TaskRun> task = std::move(tasks_.front());
+    tasks_.pop_front();
+    return task;
   }
 
-  Claimed ClaimTask(size_t slot, Milliseconds timeout) {
-    const ClaimRequest request{.queue = queue_,
-                               .options = {.duration = claim_, .timeout = timeout}};
-    return Call<Claimed>(
-        slot, [&](Done<Claimed> done) { return kv_.StartClaim(request, std::move(done)); });
-  }
-
-  // Stop() can cancel a read but not a claim, so a read waits for the end of an outage. The claim
-  // does not wait for a task, so that its success is noted at once.
-  Claimed ClaimAfterFailure(size_t slot) {
-    using Found = Result<std::optional<KeyValue>>;
-    const auto read = [&](Done<Found> done) { return kv_.StartGet(queue_ + "/", std::move(done)); };
-    KEEL_RETURN_IF_ERROR(Call<Found>(slot, read).status());
-    return ClaimTask(slot, Milliseconds(0));
-  }
-
-  template <class Answer, class Start>
-  Answer Call(size_t slot, Start start) {
-    return internal::Await<Answer>(*kv_.view().core, [&](Done<Answer> done) {
-      const MutexLock lock(&mutex_);
-      if (is_stopping_) return done(Cancelled("the worker has stopped"));
-      slots_[slot].call = start(std::move(done));
-    });
-  }
-
-  // Returns whether the worker is stopping.
-  bool AwaitStop(Milliseconds timeout) {
-    const ConditionVariable::Deadline deadline = ConditionVariable::After(timeout);
-    const MutexLock lock(&mutex_);
-    while (!is_stopping_ && timeout.count() > 0) {
-      if (!wake_.WaitUntil(&mutex_, deadline)) break;
-    }
-    return is_stopping_;
-  }
-
-  void RunTask(size_t slot, const StoredTask& task) {
-    const SettleRequest finish{.queue = queue_, .number = task.number, .claim = task.claim};
-    SettleRequest other = finish;
-    other.action = SettleRequest::Action::kExtend;
-    other.duration = claim_;
-    SetExtension(slot, other);
-    const Status status = Transact(kv_, [&](Transaction& txn) {
-      txn.ApplyTimeoutToEachCall();
-      Status returned = CallFunction(task, txn);
-      txn.Log(finish);
-      return returned;
-    });
-    SetExtension(slot, std::nullopt);
-    if (status.ok()) return;
-    const std::string name = "task " + std::to_string(task.number);
-    Report(name, status);
-    if (ErrorKindOf(status) == ErrorKind::kClaimLost) return;
-    // If the commit has succeeded after all, it has ended the claim, and the server refuses this.
-    const bool lacks_space = ErrorKindOf(status) == ErrorKind::kNoSpace;
-    other.action = lacks_space ? SettleRequest::Action::kRelease : SettleRequest::Action::kFail;
-    other.error = status.message();
-    const Status failed = kv_.Commit(Txn().Then(std::move(other))).status();
-    if (!failed.ok()) Report("cannot fail " + name, failed);
-    if (lacks_space) AwaitStop(kPauseAfterFailure);
-  }
-
-  Status CallFunction(const StoredTask& task, Transaction& txn) const {
-    try {
-      return function_(task, txn);
-    } catch (const std::exception& error) {
-      return Unknown(error.what());
-    } catch (...) {
-      return Unknown("the function has thrown an exception");
-    }
-  }
-
-  void SetExtension(size_t slot, std::optional<SettleRequest> extension) {
-    const MutexLock lock(&mutex_);
-    slots_[slot].extension = std::move(extension);
-  }
-
-  // It waits for no reply. If a claim is lost, the commit of its task says so.
-  void ExtendClaims() {
-    const Kv kv = kv_.WithTimeout(claim_);
-    const Milliseconds interval = std::max(claim_ / 3, Milliseconds(1));
-    ConditionVariable::Deadline next = ConditionVariable::After(interval);
-    const MutexLock lock(&mutex_);
-    while (!has_stopped_) {
-      if (wake_.WaitUntil(&mutex_, next)) continue;
-      next = ConditionVariable::After(interval);
-      for (const Slot& slot : slots_) {
-        if (!slot.extension.has_value()) continue;
-        kv.StartCommit(Txn().Then(*slot.extension), [](const Result<TxnResult>& /*reply*/) {});
+  void RunTasks() {
+    while (const std::shared_ptr<TaskRun> task = Take()) {
+      try {
+        task->Report(nullptr, run_(*task));
+      } catch (...) {
+        task->Report(std::current_exception(), {});
       }
     }
   }
 
-  void Report(const std::string& context, const Status& error) const {
-    const Status status = error.WithContext("queue " + queue_ + ": " + context);
-    on_error_ ? on_error_(status) : PrintWarning(status.ToString());
-  }
-
-  const Kv kv_;
-  const std::string queue_;
-  const Function function_;
-  const std::function<void(const Status&)> on_error_;
-  const Milliseconds claim_;
-
+  const std::function<Status(TaskRun&)> run_;
   Mutex mutex_;
   ConditionVariable wake_;
-  std::vector<Slot> slots_ KEEL_GUARDED_BY(mutex_);
-  std::set<ErrorKind> reported_ KEEL_GUARDED_BY(mutex_);
-  bool is_stopping_ KEEL_GUARDED_BY(mutex_) = false;
-  bool has_stopped_ KEEL_GUARDED_BY(mutex_) = false;
+  // It holds at most one task for each thread.
+  std::deque<std::shared_ptr<TaskRun>> tasks_ KEEL_GUARDED_BY(mutex_);
+  bool has_ended_ KEEL_GUARDED_BY(mutex_) = false;
 
   std::once_flag stop_once_;
-  std::vector<std::thread> workers_;
-  std::thread extender_;
+  std::vector<std::thread> threads_;
+  Operation work_;
 };
 
-QueueWorker::QueueWorker(Kv kv, std::string queue, Function function, WorkOptions options)
-    : loop_(std::make_unique<Loop>(std::move(kv), std::move(queue), std::move(function),
-                                   std::move(options))) {}
+QueueWorker::QueueWorker(const internal::WorkRequest& request, std::function<Status(TaskRun&)> run)
+    : threads_(std::make_unique<Threads>(request, std::move(run))) {}
 
 QueueWorker::QueueWorker(QueueWorker&& other) noexcept = default;
 QueueWorker& QueueWorker::operator=(QueueWorker&& other) noexcept = default;
 QueueWorker::~QueueWorker() = default;
 
 void QueueWorker::Stop() {
-  if (loop_ != nullptr) loop_->Stop();
+  if (threads_ != nullptr) threads_->Stop();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -2,7 +2,7 @@
 
 #include "client/cpp/core/dispatcher.h"
 
-namespace keel::client {
+namespace keel {
 
 Status internal::UnreadableResponse(Retry retry) {
   return OutcomeUnknownIfWrite(retry,
@@ -34,4 +34,4 @@ Status Call(const Client& client, const std::string& path,
   return {};
 }
 
-}  // namespace keel::client
+}  // namespace keel

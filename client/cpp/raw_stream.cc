@@ -5,7 +5,7 @@
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/raw.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -132,9 +132,9 @@ void RawStream::State::Send(Payload message) {
   changed.NotifyAll();
 }
 
-RawStream::RawStream(const Client& client, const std::string& path, const RawOptions& options)
+RawStream::RawStream(const Kv& client, const std::string& path, const RawOptions& options)
     : state_(std::make_shared<State>()) {
-  state_->core = client.core();
+  state_->core = client.view().core;
   state_->path = path;
   state_->options = options;
   const Milliseconds timeout = options.timeout.value_or(state_->core->options().timeout);
@@ -224,4 +224,4 @@ Status RawStream::status() const {
   return state_->end;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,10 +1,10 @@
 #include "keel/requests.h"
 
-namespace keel::client {
+namespace keel {
 
 std::string PadNumber(uint64_t number) {
   const std::string digits = std::to_string(number);
   return std::string(kNumberDigits - digits.size(), '0') + digits;
 }
 
-}  // namespace keel::client
+}  // namespace keel

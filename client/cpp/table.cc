@@ -1,20 +1,19 @@
-// The calls of Kv for tables and queues that are not transactions, and the text of ids.
+// The calls of Kv for tables and queues that are not transactions.
 #include <algorithm>
 #include <chrono>
 #include <memory>
-#include <thread>
 
 #include "api/keel/kv.pb.h"
 #include "api/keel/tables.pb.h"
-#include "base/numbers.h"
 #include "base/text.h"
 #include "client/cpp/core/convert.h"
+#include "client/cpp/core/steps.h"
 #include "client/cpp/core/view_call.h"
 #include "client/cpp/live/worker.h"
 #include "keel/kv.h"
-#include "keel/transaction.h"
+#include "keel/query.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -26,14 +25,13 @@ constexpr Method kListTables{
 constexpr Milliseconds kIndexPollInterval{100};
 constexpr Milliseconds kAwaitTaskMax{10'000};
 
-Result<api::TablesResponse> CallTables(const View& view, const Method& method,
-                                       const google::protobuf::MessageLite& request) {
-  using Answer = Result<api::TablesResponse>;
-  return internal::Await<Answer>(*view.core, [&](Done<Answer> done) {
-    StartCall<api::TablesResponse>(
-        view, method, {.kind = Route::Kind::kPreferLeader}, request, std::move(done),
-        [](api::TablesResponse* response) { return Answer(std::move(*response)); });
-  });
+Operation CallTables(const View& view, const Method& method,
+                     const google::protobuf::MessageLite& request,
+                     Done<Result<api::TablesResponse>> done) {
+  return StartCall<api::TablesResponse>(view, method, {.kind = Route::Kind::kPreferLeader}, request,
+                                        std::move(done), [](api::TablesResponse* response) {
+                                          return Result<api::TablesResponse>(std::move(*response));
+                                        });
 }
 
 void EncodeIndex(const TableIndex& index, api::Index* to) {
@@ -71,24 +69,68 @@ void WarnOfDroppedIndexes(const TableDefinition& wanted, const api::Table& table
   }
 }
 
-bool IsCanonicalNumber(std::string_view text) {
-  const int64_t number = ParseNumber<int64_t>(text).value_or(-1);
-  return number >= 0 && std::to_string(number) == text;
-}
+// Creates a table, and asks for its state until its indexes are complete.
+class TableCreation final : public Steps {
+ public:
+  TableCreation(View view, TableDefinition table, Done<Status> done)
+      : Steps(view.core),
+        view_(std::move(view)),
+        table_(std::move(table)),
+        done_(std::move(done)) {}
 
-// Returns true for "42", "=42", "==42" and so on.
-bool IsNumberAfterEqualSigns(std::string_view text) {
-  return IsCanonicalNumber(text.substr(std::min(text.find_first_not_of('='), text.size())));
-}
+ private:
+  void Begin() override {
+    api::CreateTableRequest create;
+    create.set_name(view_.prefix + table_.name);
+    create.set_revive(table_.revive);
+    for (const TableIndex& index : table_.indexes) {
+      if (Status named = internal::CheckFieldNames(index.fields); !named.ok())
+        return done_(std::move(named));
+      EncodeIndex(index, create.add_indexes());
+    }
+    if (table_.queue.has_value()) {
+      create.mutable_queue()->set_max_attempts(table_.queue->max_attempts);
+      create.mutable_queue()->set_backoff_ms(table_.queue->backoff.count());
+    }
+    Send(kCreateTable, create);
+  }
+
+  void Send(const Method& method, const google::protobuf::MessageLite& request) {
+    if (is_cancelled()) return done_(CancelledError());
+    running_ =
+        CallTables(view_, method, request, Then([this](const auto& reply) { OnReply(reply); }));
+  }
+
+  void OnReply(const Result<api::TablesResponse>& reply) {
+    if (!reply.ok()) return done_(reply.status());
+    if (reply->tables().empty()) return done_(Internal("the reply lacks the table"));
+    const Result<bool> are_complete = AreIndexesComplete(table_, reply->tables(0));
+    if (!are_complete.ok()) return done_(are_complete.status());
+    if (*are_complete) {
+      WarnOfDroppedIndexes(table_, reply->tables(0));
+      return done_({});
+    }
+    Pause(kIndexPollInterval, [this] {
+      api::ListTablesRequest list;
+      list.set_name(view_.prefix + table_.name);
+      Send(kListTables, list);
+    });
+  }
+
+  const View view_;
+  const TableDefinition table_;
+  Done<Status> done_;
+};
 
 // Claims a task, and while there is none, waits until one is due. It waits in several calls, so
-// that each one has a time limit. It runs on the I/O thread.
-class ClaimRounds final : public Cancellable, public std::enable_shared_from_this<ClaimRounds> {
+// that each one has a time limit.
+class ClaimRounds final : public Steps {
  public:
   using Answer = Result<std::optional<StoredTask>>;
 
   ClaimRounds(View view, const ClaimRequest& request, Done<Answer> done)
-      : view_(std::move(view)),
+      : Steps(view.core),
+        view_(std::move(view)),
         deadline_(std::chrono::steady_clock::now() + ClampDuration(request.options.timeout)),
         done_(std::move(done)) {
     api::ClaimRequest* const claim = claim_.add_success()->mutable_request_claim();
@@ -97,37 +139,28 @@ class ClaimRounds final : public Cancellable, public std::enable_shared_from_thi
     await_.set_queue(claim->queue());
   }
 
-  Operation Start() {
-    view_.core->executor().Post([self = shared_from_this()] { self->Claim(); });
-    return {.instead = shared_from_this()};
-  }
-  void CancelOperation() override {
-    view_.core->executor().Post([self = shared_from_this()] {
-      self->is_cancelled_ = true;
-      self->waiting_.Cancel();
-    });
-  }
-
  private:
+  void Begin() override { Claim(); }
+
   [[nodiscard]] Milliseconds TimeLeft() const {
     return std::chrono::ceil<Milliseconds>(deadline_ - std::chrono::steady_clock::now());
   }
 
   // Cancelling this call could leave a task claimed by nobody. So it always needs a timeout.
   void Claim() {
-    if (is_cancelled_) return done_(Cancelled("the operation was cancelled"));
+    if (is_cancelled()) return done_(CancelledError());
     View view = view_;
     if (view.timeout.count() == 0) view.timeout = ClaimOptions().duration;
-    Done<Answer> on_reply = [self = shared_from_this()](Answer task) {
-      task.ok() && !task->has_value() ? self->AwaitTask() : self->done_(std::move(task));
-    };
+    Done<Answer> on_reply = Then([this](Answer task) {
+      task.ok() && !task->has_value() ? AwaitTask() : done_(std::move(task));
+    });
     StartCall<api::TxnResponse>(view, kClaimTask, {.kind = Route::Kind::kPreferLeader}, claim_,
                                 std::move(on_reply), DecodeTask);
   }
 
   void AwaitTask() {
     if (TimeLeft().count() <= 0) return done_(std::optional<StoredTask>());
-    if (is_cancelled_) return done_(Cancelled("the operation was cancelled"));
+    if (is_cancelled()) return done_(CancelledError());
     const Method method{.path = "/keel.api.Tables/AwaitTask",
                         .retry = Retry::kRead,
                         .length = Length::kLong,
@@ -135,11 +168,11 @@ class ClaimRounds final : public Cancellable, public std::enable_shared_from_thi
     await_.set_wait_ms(method.wait.count());
     View view = view_;
     if (view.timeout.count() > 0) view.timeout = ClampDuration(view.timeout) + method.wait;
-    Done<Result<bool>> on_reply = [self = shared_from_this()](const Result<bool>& is_due) {
-      if (!is_due.ok()) return self->done_(is_due.status());
-      *is_due ? self->Claim() : self->AwaitTask();
-    };
-    waiting_ = StartCall<api::AwaitTaskResponse>(
+    Done<Result<bool>> on_reply = Then([this](const Result<bool>& is_due) {
+      if (!is_due.ok()) return done_(is_due.status());
+      *is_due ? Claim() : AwaitTask();
+    });
+    running_ = StartCall<api::AwaitTaskResponse>(
         view, method, {.kind = Route::Kind::kPreferLeader}, await_, std::move(on_reply),
         [](api::AwaitTaskResponse* response) { return Result<bool>(response->is_due()); });
   }
@@ -161,63 +194,24 @@ class ClaimRounds final : public Cancellable, public std::enable_shared_from_thi
   api::TxnRequest claim_;
   api::AwaitTaskRequest await_;
   Done<Answer> done_;
-  Operation waiting_;
-  bool is_cancelled_ = false;
 };
 
 }  // namespace
 
-int64_t internal::KeyPartToNumber(std::string_view key_part) {
-  // KeyPart writes a negative number as its two's complement, so that it sorts correctly.
-  if (key_part.size() > kNumberDigits && key_part.front() == '-') {
-    return static_cast<int64_t>(ParseNumber<uint64_t>(key_part.substr(1)).value_or(0));
-  }
-  return ParseNumber<int64_t>(key_part).value_or(0);
+Operation Kv::StartCreateTable(TableDefinition request, Done<Status> done) const {
+  return std::make_shared<TableCreation>(view_, std::move(request), std::move(done))->Start();
 }
 
-std::string internal::KeyPartToId(std::string_view key_part) {
-  const int64_t number = KeyPartToNumber(key_part);
-  if (number >= 0 && KeyPart(number).text() == key_part) return std::to_string(number);
-  return (IsNumberAfterEqualSigns(key_part) ? "=" : "") + std::string(key_part);
-}
-
-std::string internal::IdToKeyPart(std::string_view id) {
-  if (IsCanonicalNumber(id)) return KeyPart(KeyPartToNumber(id)).text();
-  return std::string(id.substr(IsNumberAfterEqualSigns(id) ? 1 : 0));
-}
-
-Status Kv::CreateTable(const TableDefinition& table) const {
-  api::CreateTableRequest create;
-  create.set_name(view_.prefix + table.name);
-  create.set_revive(table.revive);
-  for (const TableIndex& index : table.indexes) EncodeIndex(index, create.add_indexes());
-  if (table.queue.has_value()) {
-    create.mutable_queue()->set_max_attempts(table.queue->max_attempts);
-    create.mutable_queue()->set_backoff_ms(table.queue->backoff.count());
-  }
-  api::ListTablesRequest list;
-  list.set_name(create.name());
-  Result<api::TablesResponse> reply = CallTables(view_, kCreateTable, create);
-  while (reply.ok()) {
-    if (reply->tables().empty()) return Internal("the reply lacks the table");
-    KEEL_ASSIGN_OR_RETURN(const bool are_complete, AreIndexesComplete(table, reply->tables(0)));
-    if (are_complete) break;
-    std::this_thread::sleep_for(kIndexPollInterval);
-    reply = CallTables(view_, kListTables, list);
-  }
-  if (reply.ok()) WarnOfDroppedIndexes(table, reply->tables(0));
-  return reply.status();
-}
-
-Status Kv::DropIndex(const std::string& table, const TableIndex& index) const {
+Operation Kv::StartDropIndex(DropIndexRequest request, Done<Status> done) const {
   api::DropTableRequest drop;
-  drop.set_name(view_.prefix + table);
-  EncodeIndex(index, drop.mutable_index());
-  return CallTables(view_, kDropTable, drop).status();
+  drop.set_name(view_.prefix + request.table);
+  EncodeIndex(request.index, drop.mutable_index());
+  return CallTables(view_, kDropTable, drop,
+                    [done = std::move(done)](const auto& reply) mutable { done(reply.status()); });
 }
 
 Operation Kv::StartClaim(ClaimRequest request, Done<Result<std::optional<StoredTask>>> done) const {
   return std::make_shared<ClaimRounds>(view_, request, std::move(done))->Start();
 }
 
-}  // namespace keel::client
+}  // namespace keel

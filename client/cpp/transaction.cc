@@ -6,16 +6,16 @@
 #include <random>
 
 #include "base/prng.h"
-#include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/steps.h"
 #include "client/cpp/core/workspace.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
 // The pause after a conflict is random. Its limit doubles each time, up to 128 ms.
 constexpr uint32_t kPauseDoublingsMax = 7;
-// Ends a transaction whose timeout applies to each call.
+// Ends the transaction of a task.
 constexpr uint32_t kConflictsMax = 100;
 
 Status TransactionEndedError() {
@@ -25,13 +25,14 @@ Status TransactionEndedError() {
 }  // namespace
 
 struct Transaction::State {
-  explicit State(Kv keys) : kv(std::move(keys)) {}
+  State(Kv keys, std::optional<SettleRequest> last)
+      : kv(std::move(keys)), finish(std::move(last)) {}
 
   [[nodiscard]] const View& view() const { return kv.view(); }
   // Returns nothing if there is no timeout.
   [[nodiscard]] std::optional<Milliseconds> TimeLeft() const {
     if (view().timeout.count() == 0) return std::nullopt;
-    if (has_timeout_per_call) return view().timeout;
+    if (finish.has_value()) return view().timeout;
     return view().timeout -
            std::chrono::floor<Milliseconds>(std::chrono::steady_clock::now() - began);
   }
@@ -72,6 +73,7 @@ struct Transaction::State {
   }
 
   std::optional<Txn> PlanCommit() {
+    if (finish.has_value() && !is_committed) workspace.Log(*finish, Number());
     // The reads were made at one revision, so without writes there is nothing to check.
     if (!workspace.has_writes()) is_committed = true;
     if (is_committed) return std::nullopt;
@@ -106,6 +108,20 @@ struct Transaction::State {
     is_committed = true;
   }
 
+  // Returns how long the next attempt should wait.
+  Result<Milliseconds> Restart() {
+    thread_local Prng prng(std::random_device{}());
+    const uint64_t limit_ms = uint64_t{1} << std::min(conflicts++, kPauseDoublingsMax);
+    const Milliseconds pause(static_cast<int64_t>(prng.Below(limit_ms)));
+    if (TimeLeft().value_or(Milliseconds::max()) <= pause) return TimeoutError();
+    if (finish.has_value() && conflicts == kConflictsMax) return failure;
+    workspace.Restart();
+    failure = Status();
+    has_conflict = false;
+    is_committed = false;
+    return pause;
+  }
+
   Rows Run(const internal::ReadRequest* read) {
     Rows rows = internal::ReadResult();
     while (std::optional<Txn> txn = Advance(read, &rows)) {
@@ -118,9 +134,10 @@ struct Transaction::State {
   }
 
   const Kv kv;
+  // This is set for the transaction of a task, whose timeout applies to each call.
+  const std::optional<SettleRequest> finish;
   const std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
   uint32_t conflicts = 0;
-  bool has_timeout_per_call = false;
 
   // ---- the current attempt ----
   Workspace workspace;
@@ -130,45 +147,32 @@ struct Transaction::State {
 };
 
 // Does the same as State::Run(), on the I/O thread.
-class Transaction::AsyncRun final : public Cancellable,
-                                    public std::enable_shared_from_this<AsyncRun> {
+class Transaction::AsyncRun final : public Steps {
  public:
   AsyncRun(std::shared_ptr<State> state, std::optional<internal::ReadRequest> read, Done<Rows> done)
-      : state_(std::move(state)), read_(std::move(read)), done_(std::move(done)) {}
-
-  Operation Start() {
-    state_->view().core->executor().Post([self = shared_from_this()] { self->Continue(); });
-    return {.instead = shared_from_this()};
-  }
-  void CancelOperation() override {
-    state_->view().core->executor().Post([self = shared_from_this()] {
-      self->is_cancelled_ = true;
-      self->running_.Cancel();
-    });
-  }
+      : Steps(state->view().core),
+        state_(std::move(state)),
+        read_(std::move(read)),
+        done_(std::move(done)) {}
 
  private:
-  void Continue() {
+  void Begin() override {
     Rows rows = internal::ReadResult();
     std::optional<Txn> txn = state_->Advance(read_.has_value() ? &*read_ : nullptr, &rows);
     if (!txn.has_value()) return done_(std::move(rows));
-    if (is_cancelled_) {
-      state_->Fail(Cancelled("the operation was cancelled"));
+    if (is_cancelled()) {
+      state_->Fail(CancelledError());
       return done_(state_->failure);
     }
-    running_ =
-        state_->Send(std::move(*txn), [self = shared_from_this()](const Result<TxnResult>& reply) {
-          self->running_ = Operation();
-          self->state_->OnReply(self->read_.has_value(), reply);
-          self->Continue();
-        });
+    running_ = state_->Send(std::move(*txn), Then([this](const Result<TxnResult>& reply) {
+                              state_->OnReply(read_.has_value(), reply);
+                              Begin();
+                            }));
   }
 
   const std::shared_ptr<State> state_;
   const std::optional<internal::ReadRequest> read_;
   Done<Rows> done_;
-  Operation running_;
-  bool is_cancelled_ = false;
 };
 
 std::vector<QueryRequest> internal::QueriesForKeys(std::vector<std::string> keys) {
@@ -178,21 +182,33 @@ std::vector<QueryRequest> internal::QueriesForKeys(std::vector<std::string> keys
   return queries;
 }
 
-std::vector<QueryRequest> internal::QueriesForList(const std::string& prefix,
+std::vector<QueryRequest> internal::QueriesForList(const std::string& prefix, const KeyPart& last,
                                                    const ListOptions& options) {
   KeyRange range = KeyRange::Prefix(prefix);
-  const std::string& after = options.after.text();
+  const std::string& after = last.text();
   if (!after.empty() && options.descending) range.end = prefix + after;
   if (!after.empty() && !options.descending) range.begin = prefix + after + '\0';
   return {{.range = std::move(range), .descending = options.descending, .limit = options.limit}};
 }
+
+Number::Number() : state_(std::make_shared<internal::NumberState>()) {}
 
 int64_t Number::value() const {
   if (!state_->value.has_value()) state_->was_read_early = true;
   return state_->value.value_or(0);
 }
 
-Transaction::Transaction(Kv kv) : state_(std::make_shared<State>(std::move(kv))) {}
+bool Reference::operator==(const Reference& other) const {
+  if (!is_pending() && !other.is_pending()) return number() == other.number();
+  return insert_ && other.insert_ && insert_->state_ == other.insert_->state_;
+}
+
+Transaction::Transaction(Kv kv) : state_(std::make_shared<State>(std::move(kv), std::nullopt)) {}
+
+Transaction::Transaction(Kv kv, SettleRequest finish)
+    : state_(std::make_shared<State>(std::move(kv), std::move(finish))) {}
+
+const Dispatcher& Transaction::core() const { return *state_->view().core; }
 
 Transaction::Rows Transaction::ReadStored(const internal::ReadRequest& request) {
   return state_->Run(&request);
@@ -208,21 +224,17 @@ void Transaction::PutEncoded(std::string key, Result<std::string> value, Expiry 
   if (expiry.ttl.has_value()) expiry.ttl = std::max(*expiry.ttl, Milliseconds(1));
   const bool keeps_expiry = !expiry.ttl.has_value() && expiry.expires_at_ms == 0 &&
                             expiry.lease.IsNone() && !expiry.never;
-  Log(PutRequest{.key = std::move(key),
-                 .value = std::move(*value),
-                 .lease = expiry.lease,
-                 .ttl = expiry.ttl,
-                 .expires_at_ms = expiry.expires_at_ms,
-                 .ignore_lease = keeps_expiry});
+  Log(PutRequest(std::move(key), std::move(*value),
+                 {.lease = expiry.lease,
+                  .ttl = expiry.ttl,
+                  .expires_at_ms = expiry.expires_at_ms,
+                  .ignore_lease = keeps_expiry}));
 }
 
-void Transaction::Delete(std::string key) {
-  Log(DeleteRequest{.range = KeyRange::One(std::move(key))});
-}
+void Transaction::Delete(std::string key) { Log(DeleteRequest(KeyRange::One(std::move(key)))); }
 
 Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
-  return Log(
-      AddRequest{.key = std::move(key), .delta = delta, .min = bounds.min, .max = bounds.max});
+  return Log(AddRequest(std::move(key), delta, {.min = bounds.min, .max = bounds.max}));
 }
 
 Number Transaction::Log(Result<Txn::Step> step) {
@@ -235,45 +247,42 @@ Number Transaction::Log(Result<Txn::Step> step) {
 Result<uint32_t> Transaction::FindInsert(const Reference& reference) const {
   // A transaction that has failed has not listed its later inserts.
   KEEL_RETURN_IF_ERROR(state_->failure);
-  if (const auto insert = state_->workspace.FindInsert(reference.number_)) return *insert;
+  if (const auto insert = state_->workspace.FindInsert(reference)) return *insert;
   return InvalidArgument(
-      "a reference is from another transaction, or from another run of this one: after a commit, "
-      "use its number()");
+      "a reference is from another transaction, or from another run of this one, which has not "
+      "committed");
 }
 
 Result<std::vector<FieldReference>> Transaction::FindInserts(const References& references) const {
   std::vector<FieldReference> fields;
   for (const auto& [field, reference] : references) {
+    if (!reference.is_pending())
+      return InvalidArgument("the reference for '" + field +
+                             "' is not pending: put its number() into the row");
     KEEL_ASSIGN_OR_RETURN(const uint32_t insert, FindInsert(reference));
     fields.push_back({.field = field, .insert = insert});
   }
   return fields;
 }
 
-Status Transaction::Commit() { return state_->Run(nullptr).status(); }
+Status Transaction::CommitNow() { return state_->Run(nullptr).status(); }
 
 Operation Transaction::StartCommit(std::shared_ptr<State> state, Done<Status> done) {
   auto report = [done = std::move(done)](const Rows& rows) mutable { done(rows.status()); };
   return std::make_shared<AsyncRun>(std::move(state), std::nullopt, std::move(report))->Start();
 }
 
-void Transaction::ApplyTimeoutToEachCall() { state_->has_timeout_per_call = true; }
-
 Revision Transaction::revision() const { return state_->workspace.revision(); }
 
 bool Transaction::has_conflict() const { return state_->has_conflict; }
 
-Result<Milliseconds> Transaction::Restart() {
-  thread_local Prng prng(std::random_device{}());
-  const uint64_t limit_ms = uint64_t{1} << std::min(state_->conflicts++, kPauseDoublingsMax);
-  const Milliseconds pause(static_cast<int64_t>(prng.Below(limit_ms)));
-  if (state_->TimeLeft().value_or(Milliseconds::max()) <= pause) return state_->TimeoutError();
-  if (state_->has_timeout_per_call && state_->conflicts == kConflictsMax) return state_->failure;
-  state_->workspace.Restart();
-  state_->failure = Status();
-  state_->has_conflict = false;
-  state_->is_committed = false;
-  return pause;
+Operation Transaction::StartRestart(const std::shared_ptr<State>& state, Done<Status> done) {
+  const Result<Milliseconds> pause = state->Restart();
+  return state->view().core->Pause(
+      pause.value_or(Milliseconds(0)),
+      [refusal = pause.status(), done = std::move(done)](const Status& early) mutable {
+        done(refusal.ok() ? early : refusal);
+      });
 }
 
 // A transaction already splits its reads into calls at one revision.
@@ -291,4 +300,4 @@ Operation Kv::StartGetMany(std::vector<std::string> keys,
                                 internal::QueriesForKeys(std::move(keys)), std::move(report));
 }
 
-}  // namespace keel::client
+}  // namespace keel

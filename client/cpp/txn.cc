@@ -1,6 +1,6 @@
 #include "keel/txn.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -13,6 +13,14 @@ const Wanted& AnswerOrEmpty(const TxnResult& result, size_t step) {
 }
 
 }  // namespace
+
+Txn::Txn() = default;
+Txn::Txn(Mode mode) : mode_(mode) {}
+Txn::Txn(const Txn& other) = default;
+Txn::Txn(Txn&& other) noexcept = default;
+Txn& Txn::operator=(const Txn& other) = default;
+Txn& Txn::operator=(Txn&& other) noexcept = default;
+Txn::~Txn() = default;
 
 Compared<uint64_t> VersionOf(KeyRange range) {
   return {.range = std::move(range), .subject = Compare::Subject::kVersion};
@@ -66,4 +74,4 @@ const QueryResult& TxnResult::Query(size_t step) const {
   return AnswerOrEmpty<QueryResult>(*this, step);
 }
 
-}  // namespace keel::client
+}  // namespace keel

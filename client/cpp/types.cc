@@ -6,7 +6,7 @@
 #include "client/cpp/core/home_cluster.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -56,14 +56,14 @@ KeyRange KeyRange::Prefix(std::string_view prefix) {
   if (prefix.empty()) return All();
   std::string end(prefix);
   while (!end.empty() && end.back() == '\xff') end.pop_back();
-  if (end.empty()) return {.begin = std::string(prefix), .end = kNoEnd};
+  if (end.empty()) return {std::string(prefix), kNoEnd};
   end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
-  return {.begin = std::string(prefix), .end = std::move(end)};
+  return {std::string(prefix), std::move(end)};
 }
 
 KeyRange KeyRange::From(std::string_view key) {
   // No key is empty; the smallest one is a single zero byte.
-  return {.begin = key.empty() ? kNoEnd : std::string(key), .end = kNoEnd};
+  return {key.empty() ? kNoEnd : std::string(key), kNoEnd};
 }
 
 KeyRange KeyRange::All() { return From(""); }
@@ -112,4 +112,8 @@ bool IsOutOfBounds(const Status& status, std::string_view key) {
          (shown.ends_with(" more)\"") && whole.starts_with(shown.substr(0, shown.rfind("...("))));
 }
 
-}  // namespace keel::client
+void OrThrow(const Status& status) {
+  if (!status.ok()) throw Error(status);
+}
+
+}  // namespace keel

@@ -13,7 +13,7 @@
 #include "keel/kv.h"
 #include "keel/lease.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -130,7 +130,7 @@ Status History::SkipProtectedKeys(UndoPlan* plan) const {
     const LeaseId lease = change.after.has_value() ? change.after->lease : LeaseId();
     if (!is_alive.contains(lease)) {
       KEEL_ASSIGN_OR_RETURN(const TimeToLiveResult found,
-                            Leases(client_, options_.view).TimeToLive({.id = lease}));
+                            Leases(Kv(view_)).TimeToLive({.id = lease}));
       KEEL_RETURN_IF_ERROR(ReportRead(0));
       is_alive[lease] = found.left.count() >= 0;
     }
@@ -201,4 +201,4 @@ WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_p
   return report;
 }
 
-}  // namespace keel::client
+}  // namespace keel

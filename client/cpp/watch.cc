@@ -2,11 +2,10 @@
 
 #include "client/cpp/core/watch_state.h"
 
-namespace keel::client {
+namespace keel {
 
-Watcher::Watcher(const Client* client, WatchRequest request, ViewOptions options, OnBatch on_batch)
-    : state_(std::make_shared<State>(View(client, std::move(options)), std::move(request),
-                                     std::move(on_batch))) {
+Watcher::Watcher(const Kv& kv, WatchRequest request, OnBatch on_batch)
+    : state_(std::make_shared<State>(kv.view(), std::move(request), std::move(on_batch))) {
   state_->Start();
 }
 
@@ -25,7 +24,15 @@ Result<std::optional<WatchBatch>> Watcher::NextFor(Milliseconds timeout) {
   return state_->WaitNext(&timeout);
 }
 
-Status Watcher::WaitUntilCreated(Milliseconds timeout) { return state_->WaitUntilCreated(timeout); }
+Status Watcher::WaitUntilCreated(Milliseconds timeout) {
+  return internal::Await<Status>(
+      *state_->core(), [&](Done<Status> done) { state_->StartWait(timeout, std::move(done)); });
+}
+
+Operation Watcher::StartWait(const std::shared_ptr<State>& state, Milliseconds timeout,
+                             Done<Status> done) {
+  return state->StartWait(timeout, std::move(done));
+}
 
 void Watcher::RequestProgress() { state_->RequestProgress(); }
 void Watcher::Cancel() { state_->End(Cancelled("the watch was cancelled")); }
@@ -35,8 +42,8 @@ Header Watcher::end_header() const { return state_->end_header(); }
 uint64_t Watcher::reconnects() const { return state_->reconnects(); }
 Status Watcher::status() const { return state_->status(); }
 
-Operation Watcher::StartNext(Done<Result<WatchBatch>> done) {
-  return state_->StartNext(std::move(done));
+Operation Watcher::StartNext(const std::shared_ptr<State>& state, Done<Result<WatchBatch>> done) {
+  return state->StartNext(std::move(done));
 }
 
 Watcher::Iterator& Watcher::Iterator::operator++() {
@@ -49,4 +56,4 @@ Watcher::Iterator& Watcher::Iterator::operator++() {
   return *this;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -24,7 +24,7 @@ constexpr uint64_t kAvoidUs = 400'000;
 bool CertainlyNotDone(const Status& status) {
   // If libkeel reports an unknown outcome, the code of the last attempt proves nothing about the
   // earlier ones.
-  if (client::IsOutcomeUnknown(status)) return false;
+  if (keel::IsOutcomeUnknown(status)) return false;
   switch (status.code()) {
     case Code::kInvalidArgument:
     case Code::kNotFound:

@@ -16,10 +16,10 @@ using std::chrono::milliseconds;
 constexpr std::array<std::string_view, 4> kWrites = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn",
                                                      "/etcdserverpb.KV/DeleteRange", kKeelTxnPath};
 
-client::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
-  client::Options options;
+keel::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
+  keel::Options options;
   // A client may start during a fault.
-  options.first_contact_timeout = client::Milliseconds(0);
+  options.first_contact_timeout = keel::Milliseconds(0);
   options.endpoints.clear();
   for (size_t node = 0; node < nodes; node++) {
     const Network::NodePorts& ports = network->PortsOf(node);
@@ -36,31 +36,31 @@ client::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
 
 }  // namespace
 
-client::Retry RetryOf(std::string_view path) {
-  if (path == "/etcdserverpb.KV/Range") return client::Retry::kRead;
+keel::Retry RetryOf(std::string_view path) {
+  if (path == "/etcdserverpb.KV/Range") return keel::Retry::kRead;
   const bool is_write = std::find(kWrites.begin(), kWrites.end(), path) != kWrites.end();
-  return is_write ? client::Retry::kOnce : client::Retry::kSafe;
+  return is_write ? keel::Retry::kOnce : keel::Retry::kSafe;
 }
 
 Sdk::Sdk(Network* network, size_t nodes, uint64_t seed)
     : executor_(network->executor()), client_(OptionsOf(network, nodes, seed)) {}
 
 void Sdk::SendRequest(std::string_view path, std::string request, uint64_t timeout_us, Done done) {
-  client::RawOptions options;
+  keel::RawOptions options;
   options.retry = RetryOf(path);
   options.timeout = milliseconds(timeout_us / 1'000);
-  client::StartRaw(
+  keel::StartRaw(
       client_, std::string(path), std::move(request), options,
       [executor = executor_, done = std::move(done)](Result<std::string> answer) {
         executor->Post([done, answer = std::move(answer)]() mutable { done(std::move(answer)); });
       });
 }
 
-void Sdk::Call(std::function<Status(const client::Kv&)> function, uint64_t timeout_us,
+void Sdk::Call(std::function<Status(const keel::Kv&)> function, uint64_t timeout_us,
                std::function<void(Status)> done) {
   const milliseconds timeout(timeout_us / 1'000);
   boost::asio::post(threads_, [=, this] {
-    const Status status = function(client::Kv(&client_).WithTimeout(timeout));
+    const Status status = function(client_.WithTimeout(timeout));
     executor_->Post([done, status] { done(status); });
   });
 }

@@ -26,16 +26,16 @@ class Sdk {
   using Done = std::function<void(Result<std::string>)>;
   void SendRequest(std::string_view path, std::string request, uint64_t timeout_us, Done done);
   // Runs a function that makes waiting calls of libkeel, on another thread.
-  void Call(std::function<Status(const client::Kv&)> function, uint64_t timeout_us,
+  void Call(std::function<Status(const keel::Kv&)> function, uint64_t timeout_us,
             std::function<void(Status)> done);
 
  private:
   Executor* const executor_;
-  client::Client client_;
+  keel::Client client_;
   boost::asio::thread_pool threads_{16};  // they end before the client
 };
 
 // Returns how libkeel may repeat a failed attempt of this call.
-[[nodiscard]] client::Retry RetryOf(std::string_view path);
+[[nodiscard]] keel::Retry RetryOf(std::string_view path);
 
 }  // namespace keel::jepsen

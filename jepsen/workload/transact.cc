@@ -18,8 +18,8 @@ struct ListRow {
 };
 KEEL_JSON(ListRow, list, element)
 
-client::Table<ListRow> ListsTable() {
-  return client::Table<ListRow>(PrefixOf("transact") + "rows", {client::IndexOn("list")});
+keel::Table<ListRow> ListsTable() {
+  return keel::Table<ListRow>(PrefixOf("transact") + "rows", {IndexOn(&ListRow::list)});
 }
 
 Value MakeListPart(const char* f, int64_t list, Value value) {
@@ -27,7 +27,7 @@ Value MakeListPart(const char* f, int64_t list, Value value) {
 }
 
 // Runs [:append LIST ELEMENT], or [:r LIST nil], which gets the elements in the place of nil.
-Status RunListPart(client::Transaction& txn, Value* part) {
+Status RunListPart(keel::Transaction& txn, Value* part) {
   const bool is_read = part->items[0].text == "r";
   const ListRow added{.list = part->items[1].integer, .element = part->items[2].integer};
   std::vector<Value> elements;
@@ -39,7 +39,7 @@ Status RunListPart(client::Transaction& txn, Value* part) {
     list->push_back(added.element);
     if (!is_read) txn.Put(key, *list);
   } else if (is_read) {
-    KEEL_ASSIGN_OR_RETURN(auto page, ListsTable().Query(txn, {.equal = {{"list", added.list}}}));
+    KEEL_ASSIGN_OR_RETURN(auto page, ListsTable().Query(txn, Where(&ListRow::list, added.list)));
     for (const auto& row : page.rows) {
       elements.push_back(row.value.ok() ? Value::Integer(row.value->element) : Value::Nil());
     }
@@ -55,7 +55,7 @@ class TransactWorkload final : public Workload {
   explicit TransactWorkload(const Context& context) : Workload(context, kTransactClients) {}
 
   void Prepare(std::function<void(Status)> done) override {
-    client_->sdk()->Call([](const client::Kv& kv) { return ListsTable().Create(kv); },
+    client_->sdk()->Call([](const keel::Kv& kv) { return ListsTable().Create(kv); },
                          context_.timeout_us, std::move(done));
   }
 
@@ -85,8 +85,8 @@ class TransactWorkload final : public Workload {
   void Run(Slot* slot, std::vector<Value> parts, Done done) {
     const Call call{.f = "txn", .value = Value::Vector(std::move(parts))};
     const auto result = std::make_shared<Call>(call);
-    const auto transact = [result](const client::Kv& kv) {
-      return client::Transact(kv, [&](client::Transaction& txn) {
+    const auto transact = [result](const keel::Kv& kv) {
+      return keel::Transact(kv, [&](keel::Transaction& txn) {
         for (Value& part : result->value.items) KEEL_RETURN_IF_ERROR(RunListPart(txn, &part));
         return Status();
       });
@@ -95,7 +95,7 @@ class TransactWorkload final : public Workload {
     client_->sdk()->Call(transact, context_.timeout_us, [=, this](const Status& status) {
       if (status.ok()) {
         recorder_.Ok(*slot, *result);
-      } else if (client::IsOutcomeUnknown(status)) {
+      } else if (keel::IsOutcomeUnknown(status)) {
         recorder_.Unknown(slot, call);
       } else {
         recorder_.Fail(slot, call);  // libkeel promises that it had no effect

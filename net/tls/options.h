@@ -15,17 +15,17 @@ enum class Version : uint8_t { kTls12, kTls13 };
 
 struct Options {
   // PEM files. Intermediate certificates follow the certificate in its file.
-  std::string certificate_file;
-  std::string key_file;
+  std::string certificate_file = {};
+  std::string key_file = {};
   // CAs that may sign the certificate of the other side; empty: the CAs of the system.
-  std::string trusted_ca_file;
+  std::string trusted_ca_file = {};
   // Revocation lists (CRLs), as PEM or DER.
-  std::string crl_file;
+  std::string crl_file = {};
 
   // Unless this is 0, the first two files are those of a CA. This side then makes its own key and
   // certificate for these hosts in memory, and renews them after a third of this time.
   int64_t issued_valid_s = 0;
-  std::vector<std::string> issued_hosts;
+  std::vector<std::string> issued_hosts = {};
 
   // Servers: accept only clients whose certificate a trusted CA has signed. Otherwise a server with
   // a trusted_ca_file also accepts clients without any certificate.
@@ -33,18 +33,18 @@ struct Options {
   // Clients: false accepts every server, even an attacker's.
   bool verifies_server = true;
   // Clients: the host for which the server's certificate must be valid; empty: that of its address.
-  std::string server_name;
+  std::string server_name = {};
   // If not empty, the certificate of the other side must have one of these common names, and must
   // be valid for one of these hosts.
-  std::vector<std::string> allowed_names;
-  std::vector<std::string> allowed_hosts;
+  std::vector<std::string> allowed_names = {};
+  std::vector<std::string> allowed_hosts = {};
 
   Version version_min = Version::kTls12;
   Version version_max = Version::kTls13;
   // IANA names; empty: all suites with forward secrecy and authenticated encryption.
-  std::vector<std::string> cipher_suites;
+  std::vector<std::string> cipher_suites = {};
   // Application protocols for ALPN, the preferred one first.
-  std::vector<std::string> protocols;
+  std::vector<std::string> protocols = {};
 };
 
 }  // namespace keel::net::tls

@@ -18,13 +18,13 @@
 
 #include "base/mutex.h"
 #include "base/prng.h"
-#include "keel/kv.h"
+#include "keel/client.h"
 
 DEFINE_uint64(writers, 1, "number of callers that put");
 DEFINE_uint64(readers, 1, "number of callers that get");
 DEFINE_uint64(pause_ms, 0, "pause of a caller after each call");
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr uint64_t kKeys = 10'000;
@@ -68,7 +68,7 @@ Status CallOnce(const Kv& kv, bool writes, Prng* prng) {
 
 void Run(std::vector<std::string> endpoints) {
   Client client({.endpoints = std::move(endpoints)});
-  const Kv kv(&client);
+  const Kv kv = client;
   Tally tally;
   std::atomic<bool> is_over = false;
   std::vector<std::atomic<bool>> has_finished(FLAGS_writers + FLAGS_readers);
@@ -96,10 +96,10 @@ void Run(std::vector<std::string> endpoints) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel
 
 int main(int argc, char** argv) {
   gflags::SetUsageMessage("[FLAGS] ENDPOINT...");
   gflags::ParseCommandLineFlags(&argc, &argv, true);
-  keel::client::Run({argv + 1, argv + argc});
+  keel::Run({argv + 1, argv + argc});
 }

@@ -77,6 +77,10 @@ def is_banned(name, banned):
                for entry in banned)
 
 
+# These folders are projects of their own, which are built outside the tree.
+OWN_PROJECTS = ("examples/starter/", "tests/system/sdk/consumer/")
+
+
 def check_arrows(source):
     folder = folder_of(source.path)
     if folder is None:
@@ -88,10 +92,10 @@ def check_arrows(source):
             if target is not None and target != "tests":
                 yield Complaint(source.path, number, f"<{name}> is a file of this tree: include it in quotes")
             continue
-        if target is None:
+        if target is None and not str(source.path).startswith(OWN_PROJECTS):
             yield Complaint(source.path, number,
                             f'"{name}" is not a path from the root of the tree: write "folder/file.h"')
-        elif not may_see(folder, target):
+        elif target is not None and not may_see(folder, target):
             yield Complaint(
                 source.path, number,
                 f'{folder}/ must not include {target}/ ("{name}"): move shared code to a lower layer, '

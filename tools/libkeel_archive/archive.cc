@@ -21,7 +21,7 @@
 #include "server/backup/restore/target.h"
 #include "server/backup/s3/address.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 // The archive is a moment behind the cluster.
@@ -81,7 +81,7 @@ class ArchiveHistory final : public Archive {
 
 Status ArchiveHistory::Open() {
   if (follower_.has_value()) return {};
-  KEEL_ASSIGN_OR_RETURN(const FindRevisionResult reply, History(client_).FindRevision({}));
+  KEEL_ASSIGN_OR_RETURN(const FindRevisionResult reply, History(*client_).FindRevision({}));
   const uint64_t cluster_id = reply.header.cluster_id;
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(options_.directory,
                                                             {.files = &files_, .clock = &clock_}));
@@ -210,7 +210,7 @@ Result<Origin> ArchiveHistory::VisitChanges(const HistoryRequest& request, const
 
 }  // namespace
 
-Result<std::unique_ptr<Archive>> OpenArchive(const Client* client, ArchiveOptions options) {
+Result<std::unique_ptr<Archive>> OpenArchive(const Client& client, ArchiveOptions options) {
   if (options.directory.empty() || options.work_directory.empty()) {
     return InvalidArgument("ArchiveOptions needs a directory and a work_directory");
   }
@@ -220,7 +220,7 @@ Result<std::unique_ptr<Archive>> OpenArchive(const Client* client, ArchiveOption
     KEEL_ASSIGN_OR_RETURN(key, ReadKeyFile(&files, options.key_file));
   }
   return std::unique_ptr<Archive>(
-      std::make_unique<ArchiveHistory>(client, std::move(options), std::move(key)));
+      std::make_unique<ArchiveHistory>(&client, std::move(options), std::move(key)));
 }
 
-}  // namespace keel::client
+}  // namespace keel

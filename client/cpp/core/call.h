@@ -10,7 +10,7 @@
 #include "base/payload.h"
 #include "client/cpp/core/dispatcher.h"
 
-namespace keel::client {
+namespace keel {
 
 // One request of a call at one member.
 struct Dispatcher::Attempt {
@@ -91,4 +91,4 @@ struct Dispatcher::Call {
   Session::Number once;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -7,12 +7,13 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <utility>
 
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 
-namespace keel::client {
+namespace keel {
 
 template <class Argument>
 class Callback {
@@ -65,4 +66,36 @@ class Callback {
   bool closed_ KEEL_GUARDED_BY(mutex_) = false;
 };
 
-}  // namespace keel::client
+// Tells the owner of a lease or a lock of its loss, even if that was before the owner has asked.
+class LossCallback : public std::enable_shared_from_this<LossCallback> {
+ public:
+  explicit LossCallback(Dispatcher* core) : core_(core) {}
+
+  // ---- the owner's thread ----
+  void Set(std::function<void(const Status&)> function) {
+    Close();
+    owned_ = std::make_shared<Callback<const Status&>>(core_, std::move(function));
+    core_->executor().Post([self = shared_from_this(), callback = owned_] {
+      self->current_ = callback;
+      if (!self->why_.ok()) callback->Call(self->why_);
+    });
+  }
+  void Close() {
+    if (owned_ != nullptr) owned_->Close();
+  }
+
+  // Call this once, on the I/O thread.
+  void Lose(const Status& why) {
+    why_ = why;
+    if (const auto callback = current_) callback->Call(why);
+  }
+
+ private:
+  Dispatcher* const core_;
+  std::shared_ptr<Callback<const Status&>> owned_;
+  // ---- the I/O thread ----
+  std::shared_ptr<Callback<const Status&>> current_;
+  Status why_;
+};
+
+}  // namespace keel

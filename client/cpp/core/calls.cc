@@ -11,7 +11,7 @@
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -412,4 +412,4 @@ void Dispatcher::Finish(Call* call, Result<std::string> result) {
   if (counted) StartWaiting();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -7,7 +7,7 @@
 
 #include "api/etcdserverpb/cluster.pb.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -100,4 +100,4 @@ net::ClientCallId StartInCluster(net::Channel* channel, const ExpectedCluster& c
   return call;
 }
 
-}  // namespace keel::client
+}  // namespace keel

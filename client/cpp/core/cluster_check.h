@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 // The clock and the function must outlive the call.
 struct ExpectedCluster {
@@ -27,4 +27,4 @@ struct ExpectedCluster {
                                                net::CallOptions options,
                                                std::unique_ptr<net::CallObserver> observer);
 
-}  // namespace keel::client
+}  // namespace keel

@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -380,4 +380,4 @@ Status MissingAnswerError() {
   return OutcomeUnknown(Internal("the reply to a transaction does not match its steps"));
 }
 
-}  // namespace keel::client
+}  // namespace keel

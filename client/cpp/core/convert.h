@@ -17,7 +17,7 @@
 #include "keel/types.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 // A negative number becomes none.
 [[nodiscard]] inline Revision ToRevision(int64_t number) {
@@ -67,4 +67,4 @@ Done<Result<TxnResult>> WithFirstAnswer(Done<Result<Answer>> done) {
   };
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -9,7 +9,7 @@
 #include "client/cpp/core/environment.h"
 #include "net/transport/asio_channel.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -68,7 +68,8 @@ Dispatcher::~Dispatcher() {
         << "a Client must not be destroyed on its own I/O thread";
     executor_->Post([this] {
       CloseAll();
-      executor_->Stop();
+      // An operation of several calls may need one more round to report its end.
+      executor_->Post([this] { executor_->Stop(); });
     });
     thread_.join();
   } else {
@@ -180,6 +181,14 @@ Operation Dispatcher::Submit(CallSpec spec) {
   return operation;
 }
 
+Operation Dispatcher::Pause(Milliseconds time, Done<Status> done) {
+  auto report = [done = std::move(done)](const Result<std::string>& end) mutable {
+    done(end.status());
+  };
+  return Submit(
+      {.timeout_us = ToUs(time), .by_client = true, .is_pause = true, .done = std::move(report)});
+}
+
 void Dispatcher::TakeInbox() {
   std::vector<std::unique_ptr<Call>> calls;
   {
@@ -225,6 +234,11 @@ void Dispatcher::Begin(std::unique_ptr<Call> owned) {
   call->request = Payload::Of(std::move(call->spec.request));
   if (closing_) {
     Finish(call, Cancelled("the client was closed"));
+    return;
+  }
+  if (call->spec.is_pause) {
+    call->beginning = false;
+    call->timer = executor_->PostAfter(call->spec.timeout_us, [this, call] { Finish(call, ""); });
     return;
   }
   if (!bad_options_.ok()) return Finish(call, bad_options_);
@@ -292,4 +306,4 @@ void Dispatcher::OnMemberPicked(const Status& status) {
   for (const auto& then : std::exchange(waiting_for_member_, {})) then(status);
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -35,13 +35,13 @@
 #include "client/cpp/core/raw.h"
 #include "client/cpp/core/session.h"
 #include "client/cpp/core/silence_detector.h"
-#include "keel/async.h"
-#include "keel/options.h"
+#include "keel/client.h"
 #include "net/io/event_loop.h"
 #include "net/io/system_clock.h"
+#include "net/rpc/channel.h"
 #include "net/tls/client.h"
 
-namespace keel::client {
+namespace keel {
 
 // Limits a caller's duration to between 0 and ten years, so that sums with it cannot overflow.
 [[nodiscard]] inline Milliseconds ClampDuration(Milliseconds duration) {
@@ -83,6 +83,8 @@ struct CallSpec {
   // do not apply to it.
   bool by_client = false;
   std::vector<std::pair<std::string, std::string>> metadata;
+  // The call sends nothing, and succeeds at its timeout.
+  bool is_pause = false;
   Done<Result<std::string>> done;
 };
 
@@ -107,6 +109,8 @@ class Dispatcher {
 
   // ---- any thread ----
   Operation Submit(CallSpec spec);
+  // Like a call, a pause ends early when it is cancelled or the client closes.
+  Operation Pause(Milliseconds time, Done<Status> done);
   void Cancel(uint64_t number);
   // Runs `task` on the executor: at once if the caller is on it, otherwise later. The task is
   // dropped if the client closes first.
@@ -224,4 +228,4 @@ class Dispatcher {
   std::thread thread_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -10,7 +10,7 @@
 
 #include "base/text.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -63,4 +63,4 @@ Options FillFromEnvironment(Options options) {
   return options;
 }
 
-}  // namespace keel::client
+}  // namespace keel

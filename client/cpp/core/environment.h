@@ -5,10 +5,10 @@
 
 #include "keel/options.h"
 
-namespace keel::client {
+namespace keel {
 
 // Returns `options` unchanged if they have endpoints. Otherwise the variables provide the
 // endpoints, and also the TLS settings and the login unless `options` has them.
 [[nodiscard]] Options FillFromEnvironment(Options options);
 
-}  // namespace keel::client
+}  // namespace keel

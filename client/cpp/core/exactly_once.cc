@@ -8,7 +8,7 @@
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -146,4 +146,4 @@ void Dispatcher::FailWaiting(const Status& status) {
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -72,4 +72,4 @@ void Hedging::Spend() {
   budget_percent_ -= kRequestPercent;
 }
 
-}  // namespace keel::client
+}  // namespace keel

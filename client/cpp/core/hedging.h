@@ -8,7 +8,7 @@
 #include <array>
 #include <cstdint>
 
-namespace keel::client {
+namespace keel {
 
 class Hedging {
  public:
@@ -63,4 +63,4 @@ class Hedging {
   uint64_t upload_byte_ns_ = 4'000;  // the time for one byte; at first that of 2 Mbit/s
 };
 
-}  // namespace keel::client
+}  // namespace keel

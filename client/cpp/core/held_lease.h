@@ -1,10 +1,6 @@
-// The lease of a Lock or an Election: a lease that was granted for it, or one that the caller has
-// given.
-//
-// Leases, locks and elections include this header.
+// The rules by which leases, locks and elections give up what they hold.
 #pragma once
 
-#include <functional>
 #include <optional>
 #include <utility>
 
@@ -12,32 +8,10 @@
 #include "client/cpp/core/outcome.h"
 #include "keel/lease.h"
 
-namespace keel::client {
+namespace keel {
 
-// How long a destructor waits for the reply when it releases a lock or resigns.
+// How long a destructor waits for the reply when it revokes a lease, releases a lock or resigns.
 inline constexpr Milliseconds kReleaseTimeout{1'000};
-
-struct HeldLease {
-  LeaseId id;
-  std::optional<Lease> own;
-
-  // Fails if the lease was lost while the client waited in the queue, since nothing would report
-  // that loss later.
-  [[nodiscard]] Status CheckAlive() const {
-    if (!own.has_value() || own->alive()) return {};
-    return FailedPrecondition(
-        "the lease expired, or may have expired, while the client waited in the queue: try again");
-  }
-};
-
-[[nodiscard]] inline Result<HeldLease> LeaseFor(const Client* client, LeaseId given, Seconds ttl,
-                                                std::function<void(const Status&)> on_lost) {
-  if (!given.IsNone()) return HeldLease{.id = given};
-  KEEL_ASSIGN_OR_RETURN(Lease lease,
-                        Lease::Grant(client, {.ttl = ttl, .on_lost = std::move(on_lost)}));
-  const LeaseId id = lease.id();
-  return HeldLease{.id = id, .own = std::move(lease)};
-}
 
 // A failed release still takes effect later, so its error must not say that nothing has happened.
 [[nodiscard]] inline Status UnconfirmedRelease(const Status& status) {
@@ -45,9 +19,19 @@ struct HeldLease {
   return OutcomeUnknown(status.WithContext("the release is not confirmed yet"));
 }
 
-[[nodiscard]] inline ViewOptions WithTimeout(ViewOptions view, Milliseconds timeout) {
-  view.timeout = timeout;
-  return view;
+// On the I/O thread, a release goes on in the background.
+template <class Start>
+Status AwaitUnlessOnIoThread(const Dispatcher& core, Start start) {
+  if (!core.IsCurrent()) return internal::Await<Status>(core, start);
+  start([](const Status& /*status*/) {});
+  return {};
 }
 
-}  // namespace keel::client
+// If the revocation fails, the lease expires by itself.
+inline void RevokeAndThen(std::optional<Lease> lease, Task then) {
+  if (!lease.has_value()) return then();
+  lease->StartRevoke(kReleaseTimeout,
+                     [then = std::move(then)](const Status& /*status*/) mutable { then(); });
+}
+
+}  // namespace keel

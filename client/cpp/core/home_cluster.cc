@@ -4,7 +4,7 @@
 
 #include "base/numbers.h"
 
-namespace keel::client {
+namespace keel {
 
 Status HomeCluster::CheckWatch(const Header& reply) {
   return Follow(reply, "read the keys again, and watch from there");
@@ -32,4 +32,4 @@ bool NeedsNewRead(const Status& status) {
   return status.code() == Code::kOutOfRange || ErrorKindOf(status) == ErrorKind::kClusterChanged;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -10,7 +10,7 @@
 
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 inline constexpr std::string_view kClusterChangedWords = "the cluster has changed from ";
 
@@ -34,4 +34,4 @@ class HomeCluster {
 // Returns whether a watch has ended in a way that a new read and a new watch cure.
 [[nodiscard]] bool NeedsNewRead(const Status& status);
 
-}  // namespace keel::client
+}  // namespace keel

@@ -4,106 +4,136 @@
 #include <chrono>
 #include <random>
 #include <string_view>
-#include <thread>
 
 #include "base/numbers.h"
-#include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/held_lease.h"
+#include "client/cpp/core/steps.h"
 #include "keel/kv.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
-
-using Time = std::chrono::steady_clock::time_point;
 
 // How often a waiting client checks that its own key still exists. It watches only the preceding
 // key, so it would not notice that its own lease has expired.
 constexpr Milliseconds kQueueCheckInterval{3'000};
-constexpr Milliseconds kLoginPause{500};
 
-struct LockQueue {
-  const Client* client;
-  ViewOptions view;
-  Kv kv;
-  QueueRequest queue_request;
-  Time deadline;
-  Turn turn;
+class LockQueue final : public Steps {
+ public:
+  LockQueue(const Kv& kv, QueueRequest request, Done<Result<Turn>> done)
+      : Steps(kv.view().core), kv_(kv), request_(std::move(request)), done_(std::move(done)) {}
 
-  [[nodiscard]] Status Join();
-  // The key that precedes this client's key in the queue. If there is none, the client is first.
-  struct Before {
-    std::string key;
-    Revision as_of;
-  };
-  [[nodiscard]] Result<Before> Poll();
-  [[nodiscard]] Status AwaitEnd(const Before& before) const;
-  void Leave() const;
+ private:
+  void Begin() override {
+    if (!request_.options.lease.IsNone()) return Join(request_.options.lease);
+    running_ =
+        Lease::StartGrant(kv_, {.ttl = request_.options.ttl}, Then([this](Result<Lease> lease) {
+                            if (!lease.ok()) return done_(lease.status());
+                            Join(turn_.own_lease.emplace(std::move(*lease)).id());
+                          }));
+  }
+
+  void Join(LeaseId lease) {
+    deadline_ = std::chrono::steady_clock::now() + ClampDuration(request_.options.timeout);
+    turn_.lease = lease;
+    turn_.key = request_.name + "/" + HexNumber(lease.value());
+    // Each request has a key of its own, so that no release or cleanup can hit that of another.
+    if (!turn_.own_lease.has_value()) {
+      std::random_device device;
+      turn_.key.append("-").append(HexNumber(std::uniform_int_distribution<uint64_t>()(device)));
+    }
+    const PutRequest put(turn_.key, request_.value, {.lease = lease});
+    const Operation join = kv_.StartCommit(
+        Txn().Then(put), Then([this](const Result<TxnResult>& joined) {
+          if (!joined.ok())
+            return IsOutcomeUnknown(joined.status()) || turn_.own_lease ? Leave(joined.status())
+                                                                        : done_(joined.status());
+          turn_.revision = joined->header.revision;
+          turn_.home = HomeCluster(joined->header.cluster_id);
+          Poll();
+        }));
+    // With the caller's lease, a put that was cancelled could arrive after the delete.
+    if (turn_.own_lease.has_value()) running_ = join;
+  }
+
+  // One transaction finds the preceding key and checks that this client's key still exists.
+  void Poll() {
+    if (is_cancelled()) return Leave(CancelledError());
+    const GetRequest youngest_before(KeyRange::Prefix(request_.name + "/"),
+                                     {.limit = 1,
+                                      .order = GetOptions::Order::kDescend,
+                                      .order_by = GetOptions::Target::kCreate,
+                                      .keys_only = true,
+                                      .create_revision_max = turn_.revision.Prev()});
+    running_ = kv_.StartCommit(Txn().Then(youngest_before, GetRequest(KeyRange::One(turn_.key))),
+                               Then([this](const Result<TxnResult>& seen) { OnPoll(seen); }));
+  }
+
+  void OnPoll(const Result<TxnResult>& seen) {
+    if (is_cancelled()) return Leave(CancelledError());
+    if (WasLoginUnchecked(seen.status()) && NextWait().count() != 0)
+      return Pause(kLoginPause, [this] { Poll(); });
+    const Status status = seen.ok() ? turn_.home.CheckLease(seen->header) : seen.status();
+    if (!status.ok()) return Leave(status);
+    const std::vector<KeyValue>& mine = seen->Get(1).kvs;
+    if (mine.empty() || mine[0].create_revision != turn_.revision ||
+        (turn_.own_lease && !turn_.own_lease->alive())) {
+      return Leave(FailedPrecondition("the lease ran out while waiting for \"" + request_.name +
+                                      "\": try again"));
+    }
+    if (seen->Get(0).kvs.empty()) return done_(std::move(turn_));
+    AwaitDeletion(seen->Get(0).kvs[0].key, seen->header.revision);
+  }
+
+  void AwaitDeletion(const std::string& key, Revision as_of) {
+    Pause(NextWait(), [this] {
+      watcher_.reset();
+      if (!watch_failure_.ok()) return Leave(watch_failure_);
+      if (NextWait().count() != 0) return Poll();
+      Leave(DeadlineExceeded("others were before us in \"" + request_.name + "\" all the time"));
+    });
+    watcher_.emplace(
+        kv_, WatchRequest{.range = KeyRange::One(key), .start = as_of.Next(), .puts = false},
+        [this](const Result<WatchBatch>& batch) {
+          // After a compaction or a restore, the next poll looks the key up again.
+          if (!NeedsNewRead(batch.status())) watch_failure_ = batch.status();
+          running_.Cancel();
+        });
+  }
+
+  // Revoking the own lease deletes the key. With the caller's lease the key would keep all others
+  // out, so this waits without a timeout until the cluster has deleted it.
+  void Leave(const Status& why) {
+    if (turn_.own_lease.has_value() || core_->closing()) {
+      return RevokeAndThen(std::move(turn_.own_lease),
+                           [this, why, self = shared_from_this()] { done_(why); });
+    }
+    kv_.WithTimeout(Milliseconds(0))
+        .StartCommit(Txn().Then(DeleteRequest(KeyRange::One(turn_.key))),
+                     Then([this, why](const Result<TxnResult>& left) {
+                       if (WasLoginUnchecked(left.status()))
+                         return Pause(kLoginPause, [this, why] { Leave(why); });
+                       IsOutcomeUnknown(left.status()) ? Leave(why) : done_(why);
+                     }));
+  }
+
   // Returns how long the next step may wait, or 0 if the timeout has passed.
-  [[nodiscard]] Milliseconds AdaptiveTimeout() const {
-    if (queue_request.timeout.count() == 0) return kQueueCheckInterval;
+  [[nodiscard]] Milliseconds NextWait() const {
+    if (request_.options.timeout.count() == 0) return kQueueCheckInterval;
     const auto left =
-        std::chrono::duration_cast<Milliseconds>(deadline - std::chrono::steady_clock::now());
+        std::chrono::duration_cast<Milliseconds>(deadline_ - std::chrono::steady_clock::now());
     return std::clamp(left, Milliseconds(0), kQueueCheckInterval);
   }
+
+  const Kv kv_;
+  const QueueRequest request_;
+  Done<Result<Turn>> done_;
+  std::chrono::steady_clock::time_point deadline_;
+  Turn turn_;
+  std::optional<Watcher> watcher_;
+  Status watch_failure_;
 };
-
-Status LockQueue::Join() {
-  turn.key = queue_request.name + "/" + HexNumber(queue_request.lease.value());
-  // Each request has a key of its own, so that no release or cleanup can hit that of another.
-  if (queue_request.keeps_lease) {
-    std::random_device device;
-    turn.key.append("-").append(HexNumber(std::uniform_int_distribution<uint64_t>()(device)));
-  }
-  const PutRequest put{.key = turn.key, .value = queue_request.value, .lease = queue_request.lease};
-  KEEL_ASSIGN_OR_RETURN(const TxnResult joined, kv.Commit(Txn().Then(put)));
-  turn.revision = joined.header.revision;
-  turn.home = HomeCluster(joined.header.cluster_id);
-  return {};
-}
-
-Result<LockQueue::Before> LockQueue::Poll() {
-  const GetRequest youngest_before{.range = KeyRange::Prefix(queue_request.name + "/"),
-                                   .limit = 1,
-                                   .order = GetRequest::Order::kDescend,
-                                   .order_by = GetRequest::Target::kCreate,
-                                   .keys_only = true,
-                                   .create_revision_max = turn.revision.Prev()};
-  // One transaction finds the preceding key and checks that this client's key still exists.
-  KEEL_ASSIGN_OR_RETURN(
-      const TxnResult seen,
-      kv.Commit(Txn().Then(youngest_before, GetRequest{.range = KeyRange::One(turn.key)})));
-  KEEL_RETURN_IF_ERROR(turn.home.CheckLease(seen.header));
-  const std::vector<KeyValue>& mine = seen.Get(1).kvs;
-  if (mine.empty() || mine[0].create_revision != turn.revision) {
-    return FailedPrecondition("the lease ran out while waiting for \"" + queue_request.name + "\"");
-  }
-  Before before{.as_of = seen.header.revision};
-  if (!seen.Get(0).kvs.empty()) before.key = seen.Get(0).kvs[0].key;
-  return before;
-}
-
-Status LockQueue::AwaitEnd(const Before& before) const {
-  Watcher watcher(client,
-                  {.range = KeyRange::One(before.key), .start = before.as_of.Next(), .puts = false},
-                  view);
-  const Result<std::optional<WatchBatch>> batch = watcher.NextFor(AdaptiveTimeout());
-  // After a compaction or a restore, report no error: the caller looks the key up again.
-  return NeedsNewRead(batch.status()) ? Status() : batch.status();
-}
-
-// Waits until the cluster has deleted the key, without a timeout: the key would last as long as the
-// lease, and keep all others out.
-void LockQueue::Leave() const {
-  const Kv patient_kv(client, WithTimeout(view, Milliseconds(0)));
-  Txn leave;
-  leave.Then(DeleteRequest{.range = KeyRange::One(turn.key)});
-  Status left;
-  do {
-    left = patient_kv.Commit(leave).status();
-  } while (IsOutcomeUnknown(left) || PauseIfLoginWasUnchecked(left));
-}
 
 }  // namespace
 
@@ -127,38 +157,12 @@ Status ExplainQueueDenial(const Status& status, const std::string& queue) {
                           "/\": grant the user's role readwrite on that prefix or a shorter one");
 }
 
-bool PauseIfLoginWasUnchecked(const Status& status) {
-  if (status.message().find("too many wrong passwords") == std::string_view::npos) return false;
-  std::this_thread::sleep_for(kLoginPause);
-  return true;
+bool WasLoginUnchecked(const Status& status) {
+  return status.message().find("too many wrong passwords") != std::string_view::npos;
 }
 
-Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
-                         const QueueRequest& queue_request) {
-  LockQueue queue{
-      .client = client,
-      .view = view,
-      .kv = Kv(client, view),
-      .queue_request = queue_request,
-      .deadline = std::chrono::steady_clock::now() + ClampDuration(queue_request.timeout)};
-  if (const Status joined = queue.Join(); !joined.ok()) {
-    if (queue_request.keeps_lease && IsOutcomeUnknown(joined)) queue.Leave();
-    return joined;
-  }
-  while (true) {
-    const Result<LockQueue::Before> before = queue.Poll();
-    if (before.ok() && before->key.empty()) return queue.turn;
-    Status failure = before.status();
-    if (queue.AdaptiveTimeout().count() != 0 && PauseIfLoginWasUnchecked(failure)) continue;
-    if (before.ok()) failure = queue.AwaitEnd(*before);
-    if (failure.ok() && queue.AdaptiveTimeout().count() == 0) {
-      failure =
-          DeadlineExceeded("others were before us in \"" + queue_request.name + "\" all the time");
-    }
-    if (failure.ok()) continue;
-    if (queue_request.keeps_lease) queue.Leave();
-    return failure;
-  }
+Operation StartWaitInQueue(const Kv& kv, QueueRequest request, Done<Result<Turn>> done) {
+  return std::make_shared<LockQueue>(kv, std::move(request), std::move(done))->Start();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -2,7 +2,7 @@
 
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 void Login::Await(std::function<void(const Status&)> then) {
   waiting_.push_back(std::move(then));
@@ -21,4 +21,4 @@ bool Login::IsRefusal(const Status& status) {
   return true;
 }
 
-}  // namespace keel::client
+}  // namespace keel

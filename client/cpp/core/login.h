@@ -9,7 +9,7 @@
 
 #include "base/status.h"
 
-namespace keel::client {
+namespace keel {
 
 class Login {
  public:
@@ -35,4 +35,4 @@ class Login {
   std::vector<std::function<void(const Status&)>> waiting_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

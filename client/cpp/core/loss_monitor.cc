@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -10,33 +10,25 @@ namespace {
 constexpr Milliseconds kMonitorDelay{100};
 constexpr Milliseconds kMonitorRetryPause{1'000};
 
-// A member that is behind may not have the key yet.
-ViewOptions WithLinearizableReads(ViewOptions view) {
-  view.read = ReadMode::kLinearizable;
-  return view;
-}
-
 }  // namespace
 
-LossMonitor::LossMonitor(const Client* client, ViewOptions view,
-                         std::function<void(const Status&)> on_lost)
-    : client_(client),
-      view_(WithLinearizableReads(std::move(view))),
-      kv_(client, view_),
-      on_lost_(client->core(), std::move(on_lost)) {}
+// A member that is behind may not have the key yet, so the reads are linearizable.
+LossMonitor::LossMonitor(const Kv& kv)
+    : kv_(kv.WithReadMode(ReadMode::kLinearizable)),
+      on_lost_(std::make_shared<LossCallback>(kv.view().core)) {}
 
 void LossMonitor::Start(std::string key, Revision held_at, HomeCluster home) {
   key_ = std::move(key);
   held_at_ = held_at;
   home_ = home;
-  client_->core()->Post([self = shared_from_this()] { self->ReadAfter(kMonitorDelay); });
+  kv_.view().core->Post([self = shared_from_this()] { self->ReadAfter(kMonitorDelay); });
 }
 
 void LossMonitor::ReadAfter(Milliseconds delay) {
   if (is_closed_ || is_lost_) return;
   kv_.view().core->executor().PostAfter(ToUs(delay), [self = shared_from_this()] {
     if (self->is_closed_) return;
-    self->kv_.StartGet(GetRequest{.range = KeyRange::One(self->key_), .keys_only = true},
+    self->kv_.StartGet(GetRequest(KeyRange::One(self->key_), {.keys_only = true}),
                        [self](const Result<GetResult>& read) { self->OnRead(read); });
   });
 }
@@ -52,7 +44,7 @@ void LossMonitor::OnRead(const Result<GetResult>& read) {
                               .puts = false,
                               .cluster_id = read->header.cluster_id};
   watcher_ = std::make_unique<Watcher>(
-      client_, deletion, view_, [self = shared_from_this()](const Result<WatchBatch>& batch) {
+      kv_, deletion, [self = shared_from_this()](const Result<WatchBatch>& batch) {
         batch.ok() ? self->LoseKey() : self->ReadAfter(kMonitorRetryPause);
       });
 }
@@ -62,16 +54,16 @@ void LossMonitor::LoseKey() {
 }
 
 void LossMonitor::Lose(const Status& why) {
-  if (!is_lost_.exchange(true)) on_lost_.Call(why);
+  if (!is_lost_.exchange(true)) on_lost_->Lose(why);
 }
 
 void LossMonitor::Close() {
   is_closed_ = true;
-  on_lost_.Close();
+  on_lost_->Close();
   // The watcher's destructor waits for the I/O thread, so it must run without the mutex.
   std::unique_ptr<Watcher> watcher;
   const MutexLock lock(&mutex_);
   watcher.swap(watcher_);
 }
 
-}  // namespace keel::client
+}  // namespace keel

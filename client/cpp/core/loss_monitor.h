@@ -15,12 +15,13 @@
 #include "keel/kv.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
  public:
-  LossMonitor(const Client* client, ViewOptions view, std::function<void(const Status&)> on_lost);
+  explicit LossMonitor(const Kv& kv);
 
+  void OnLost(std::function<void(const Status&)> on_lost) { on_lost_->Set(std::move(on_lost)); }
   // Starts to watch the key that the client has held at this revision of this cluster.
   void Start(std::string key, Revision held_at, HomeCluster home);
   // Reports the loss, unless that has been done. Call it on the I/O thread.
@@ -34,10 +35,8 @@ class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
   void OnRead(const Result<GetResult>& read);
   void LoseKey();
 
-  const Client* const client_;
-  const ViewOptions view_;
   const Kv kv_;
-  Callback<const Status&> on_lost_;
+  const std::shared_ptr<LossCallback> on_lost_;
   std::string key_;
   Revision held_at_;
   HomeCluster home_;
@@ -47,4 +46,4 @@ class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
   std::unique_ptr<Watcher> watcher_ KEEL_GUARDED_BY(mutex_);
 };
 
-}  // namespace keel::client
+}  // namespace keel

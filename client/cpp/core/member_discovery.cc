@@ -11,7 +11,7 @@
 #include "client/cpp/core/cluster_check.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -238,4 +238,4 @@ void MemberDiscovery::PickSecondBest() {
   environment_.pool->SetFirst(nullptr);
 }
 
-}  // namespace keel::client
+}  // namespace keel

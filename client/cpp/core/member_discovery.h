@@ -18,7 +18,7 @@
 #include "net/lifetime_token.h"
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 class MemberDiscovery {
  public:
@@ -87,4 +87,4 @@ class MemberDiscovery {
   net::LifetimeToken alive_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -7,7 +7,7 @@
 
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -118,4 +118,4 @@ Status OutcomeUnknownIfWrite(Retry retry, const Status& status) {
   return retry == Retry::kRead ? status : OutcomeUnknown(status);
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -11,7 +11,7 @@
 #include "client/cpp/core/raw.h"
 #include "net/rpc/metadata.h"
 
-namespace keel::client {
+namespace keel {
 
 enum class Outcome : uint8_t {
   // The call has its result, or an error that a retry would get again.
@@ -60,4 +60,4 @@ enum class Outcome : uint8_t {
 // Returns OutcomeUnknown(status) for a write, and `status` unchanged for a read.
 [[nodiscard]] Status OutcomeUnknownIfWrite(Retry retry, const Status& status);
 
-}  // namespace keel::client
+}  // namespace keel

@@ -5,7 +5,7 @@
 
 #include "net/io/url.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -69,10 +69,6 @@ Status EndpointPool::AddSeeds() {
     Endpoint* const endpoint = Add(text);
     endpoint->seed = true;
   }
-  for (const Weight& weight : options.weights) {
-    KEEL_RETURN_IF_ERROR(Parse(weight.endpoint).status());
-    Add(weight.endpoint)->weight = weight.weight;
-  }
   return {};
 }
 
@@ -128,7 +124,7 @@ EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* n
   }
   std::erase_if(candidates_, is_down);
   if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
-  return Choose(candidates_, environment_.options->balance);
+  return Choose(candidates_);
 }
 
 EndpointPool::Endpoint* EndpointPool::PickAnother(const Route& route,
@@ -141,7 +137,7 @@ EndpointPool::Endpoint* EndpointPool::PickAnother(const Route& route,
   if (route.WantsLeader() && std::ranges::count(candidates_, leader_) != 0) return leader_;
   if (route.kind == Route::Kind::kLeader || candidates_.empty()) return nullptr;
   if (route.kind == Route::Kind::kNearest) return Nearest(candidates_);
-  return Choose(candidates_, environment_.options->balance);
+  return Choose(candidates_);
 }
 
 void EndpointPool::FindCandidates(const Route& route) {
@@ -174,21 +170,12 @@ Status EndpointPool::CheckFirstContact(uint64_t begun_us, const Status& failure)
                      std::string(failure.message()));
 }
 
-EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from, Balance balance) {
-  if (balance == Balance::kLatency) {
-    Endpoint* const a = from[prng_.Below(from.size())];
-    Endpoint* const b = from[prng_.Below(from.size())];
-    return a->latency_us <= b->latency_us ? a : b;
-  }
-  int64_t total = 0;
+EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from) {
   Endpoint* best = from.front();
   for (Endpoint* const endpoint : from) {
-    const int64_t weight = balance == Balance::kWeighted ? endpoint->weight : 1;
-    total += weight;
-    endpoint->credit += weight;
-    if (endpoint->credit > best->credit) best = endpoint;
+    if (++endpoint->credit > best->credit) best = endpoint;
   }
-  best->credit -= total;
+  best->credit -= std::ssize(from);
   return best;
 }
 
@@ -255,4 +242,4 @@ void EndpointPool::CloseChannels() {
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -23,7 +23,7 @@
 #include "net/io/tcp.h"
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Route {
   enum class Kind : uint8_t {
@@ -64,8 +64,7 @@ class EndpointPool {
     bool verified = false;
     // MemberDiscovery has requested its status.
     bool status_requested = false;
-    uint32_t weight = 1;
-    // The current value for smooth weighted round robin.
+    // Round robin picks the endpoint with the most credit.
     int64_t credit = 0;
     uint32_t failures = 0;
     uint64_t down_until_us = 0;
@@ -149,7 +148,7 @@ class EndpointPool {
   [[nodiscard]] std::string NameOf(const net::Address& address) const;
   // Fills candidates_ with the endpoints that suit the route.
   void FindCandidates(const Route& route);
-  [[nodiscard]] Endpoint* Choose(const std::vector<Endpoint*>& from, Balance balance);
+  [[nodiscard]] static Endpoint* Choose(const std::vector<Endpoint*>& from);
   [[nodiscard]] static Endpoint* Nearest(const std::vector<Endpoint*>& from);
 
   const Environment environment_;
@@ -161,4 +160,4 @@ class EndpointPool {
   bool has_contact_ = false;
 };
 
-}  // namespace keel::client
+}  // namespace keel

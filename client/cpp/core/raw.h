@@ -16,7 +16,7 @@
 #include "keel/async.h"
 #include "keel/client.h"
 
-namespace keel::client {
+namespace keel {
 
 // When the client may repeat a failed call. If a failed call may have taken effect, its error says
 // so (IsOutcomeUnknown), except for kRead.
@@ -86,7 +86,7 @@ auto AsyncCall(const Client& client, std::string path, const google::protobuf::M
 // call Cancel().
 class RawStream {
  public:
-  RawStream(const Client& client, const std::string& path, const RawOptions& options = {});
+  RawStream(const Kv& client, const std::string& path, const RawOptions& options = {});
   RawStream(const RawStream&) = delete;
   RawStream& operator=(const RawStream&) = delete;
   ~RawStream();
@@ -112,4 +112,4 @@ class RawStream {
   const std::shared_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 
-namespace keel::client {
+namespace keel {
 
 void Session::OnOpened(uint64_t id) {
   state_ = State::kOpen;
@@ -46,4 +46,4 @@ uint64_t Session::Acknowledged(uint64_t session) const {
   return oldest->first.second - 1;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -13,7 +13,7 @@
 #include <map>
 #include <utility>
 
-namespace keel::client {
+namespace keel {
 
 class Session {
  public:
@@ -61,4 +61,4 @@ class Session {
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> open_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -6,7 +6,7 @@
 #include "api/etcdserverpb/cluster.pb.h"
 #include "client/cpp/core/outcome.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -242,4 +242,4 @@ void SilenceDetector::OnSilent(Endpoint* endpoint, uint64_t now_us) {
   for (const auto& move : moves) move();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -26,7 +26,7 @@
 #include "net/lifetime_token.h"
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 class SilenceDetector {
  public:
@@ -128,4 +128,4 @@ class SilenceDetector {
   net::LifetimeToken alive_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

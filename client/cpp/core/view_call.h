@@ -12,7 +12,7 @@
 #include "client/cpp/core/dispatcher.h"
 #include "keel/client.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Method {
   const char* path;
@@ -52,4 +52,4 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             }});
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -5,7 +5,7 @@
 
 #include "client/cpp/core/convert.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -216,8 +216,8 @@ bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
   if (response->created()) {
     const MutexLock lock(&mutex_);
     if (next_.IsNone()) next_ = now.Next();
-    created_ = true;
-    changed_.NotifyAll();
+    creation_.is_done = true;
+    EndCreationWaits();
     return true;
   }
   if (response->events_size() == 0 && !response->fragment() && pieces_.empty()) {
@@ -307,6 +307,7 @@ void Watcher::State::End(const Status& status) {
     if (ended_) return;
     ended_ = true;
     end_ = status;
+    EndCreationWaits();
     waiter = std::move(waiter_);
     changed_.NotifyAll();
   }
@@ -380,13 +381,24 @@ Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* t
   return std::optional<WatchBatch>(TakeFirst());
 }
 
-Status Watcher::State::WaitUntilCreated(Milliseconds timeout) {
-  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*core_));
+Operation Watcher::State::StartWait(Milliseconds timeout, Done<Status> done) {
   const MutexLock lock(&mutex_);
-  const auto deadline = ConditionVariable::After(ClampDuration(timeout));
-  while (!created_ && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
-  if (!created_ && !ended_) return DeadlineExceeded("the watch was not created in time");
-  return end_;
+  Operation wait = core_->Pause(
+      timeout, [self = shared_from_this(), done = std::move(done)](const Status& early) mutable {
+        MutexLock inner(&self->mutex_);
+        Status status = self->creation_.is_done || self->ended_ ? self->end_
+                        : early.ok() ? DeadlineExceeded("the watch was not created in time")
+                                     : early;
+        inner.Unlock();
+        done(std::move(status));
+      });
+  creation_.waits.push_back(wait);
+  if (creation_.is_done || ended_) EndCreationWaits();
+  return wait;
+}
+
+void Watcher::State::EndCreationWaits() {
+  for (const Operation& wait : std::exchange(creation_.waits, {})) wait.Cancel();
 }
 
 Status Watcher::State::status() const {
@@ -414,4 +426,4 @@ uint64_t Watcher::State::reconnects() const {
   return streams_ == 0 ? 0 : streams_ - 1;
 }
 
-}  // namespace keel::client
+}  // namespace keel

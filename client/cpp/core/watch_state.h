@@ -18,7 +18,7 @@
 #include "client/cpp/core/home_cluster.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Watcher::State final : public Cancellable, public std::enable_shared_from_this<State> {
  public:
@@ -33,7 +33,8 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   [[nodiscard]] Operation StartNext(Done<Result<WatchBatch>> done);
   void CancelOperation() override;
   [[nodiscard]] Result<std::optional<WatchBatch>> WaitNext(const Milliseconds* timeout);
-  [[nodiscard]] Status WaitUntilCreated(Milliseconds timeout);
+  // Waits until the watch is created.
+  Operation StartWait(Milliseconds timeout, Done<Status> done);
 
   [[nodiscard]] Status status() const;
   [[nodiscard]] Revision next() const;
@@ -66,6 +67,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   // Records that all events of this watch before `next` have been delivered.
   void Advance(Revision next);
   void Resume();
+  void EndCreationWaits() KEEL_REQUIRES(mutex_);
   [[nodiscard]] WatchBatch TakeFirst() KEEL_REQUIRES(mutex_);
 
   Dispatcher* const core_;
@@ -101,7 +103,11 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   size_t bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   bool paused_ KEEL_GUARDED_BY(mutex_) = false;
   Done<Result<WatchBatch>> waiter_ KEEL_GUARDED_BY(mutex_);
-  bool created_ KEEL_GUARDED_BY(mutex_) = false;
+  struct Creation {
+    bool is_done = false;
+    std::vector<Operation> waits;
+  };
+  Creation creation_ KEEL_GUARDED_BY(mutex_);
   bool ended_ KEEL_GUARDED_BY(mutex_) = false;
   Status end_ KEEL_GUARDED_BY(mutex_);
   Revision next_ KEEL_GUARDED_BY(mutex_);
@@ -110,4 +116,4 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   uint64_t streams_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
-}  // namespace keel::client
+}  // namespace keel

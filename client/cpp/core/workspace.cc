@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -72,8 +72,8 @@ void Workspace::Log(Txn::Step write, Number number) {
   steps_.push_back(std::move(write));
 }
 
-std::optional<uint32_t> Workspace::FindInsert(const Number& number) const {
-  const auto found = std::ranges::find(inserts_, number.state_, &Number::state_);
+std::optional<uint32_t> Workspace::FindInsert(const Reference& reference) const {
+  const auto found = std::ranges::find(inserts_, reference.insert_.value().state_, &Number::state_);
   if (found == inserts_.end()) return std::nullopt;
   return static_cast<uint32_t>(found - inserts_.begin());
 }
@@ -188,4 +188,4 @@ void Workspace::OnCommitted(const TxnResult& result) {
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

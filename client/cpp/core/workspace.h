@@ -13,14 +13,15 @@
 
 #include "keel/transaction.h"
 
-namespace keel::client {
+namespace keel {
 
 class Workspace {
  public:
   // `number` gets the result of the write at the commit.
   void Log(Txn::Step write, Number number);
-  // Returns how many inserts precede the one with this number; nothing if it is not in the list.
-  [[nodiscard]] std::optional<uint32_t> FindInsert(const Number& number) const;
+  // Returns how many inserts precede that of the pending reference; nothing if it is not in the
+  // list.
+  [[nodiscard]] std::optional<uint32_t> FindInsert(const Reference& reference) const;
   [[nodiscard]] bool has_writes() const { return !writes_.empty(); }
 
   // Returns the next call that the queries need. Once there is none, Read() has their answers.
@@ -67,4 +68,4 @@ class Workspace {
   std::set<QueryRequest> earlier_reads_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

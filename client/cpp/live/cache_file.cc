@@ -16,7 +16,7 @@
 #include "client/cpp/live/worker.h"
 #include "keel/releases.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -150,4 +150,4 @@ Status CacheFile::Replace(const std::string& text) const {
   return {};
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -11,7 +11,7 @@
 
 #include "base/result.h"
 
-namespace keel::client {
+namespace keel {
 
 class CacheFile {
  public:
@@ -42,4 +42,4 @@ class CacheFile {
   bool has_failed_ = false;
 };
 
-}  // namespace keel::client
+}  // namespace keel

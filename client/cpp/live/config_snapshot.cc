@@ -2,11 +2,12 @@
 
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/live/snapshot.h"
+#include "keel/client.h"
 
-namespace keel::client {
+namespace keel {
 
 struct ConfigSnapshot::State {
-  explicit State(const Client* client) : snapshot(client, &waiter, {}) {}
+  explicit State(const Client& client) : snapshot(client, &waiter) {}
 
   template <class T>
   Result<T> NoteFailure(Result<T> result) {
@@ -19,7 +20,7 @@ struct ConfigSnapshot::State {
   Status status;
 };
 
-ConfigSnapshot::ConfigSnapshot(const Client* client) : state_(std::make_unique<State>(client)) {}
+ConfigSnapshot::ConfigSnapshot(const Client& client) : state_(std::make_unique<State>(client)) {}
 ConfigSnapshot::~ConfigSnapshot() = default;
 
 Revision ConfigSnapshot::revision() const { return state_->snapshot.revision(); }
@@ -38,4 +39,4 @@ bool ConfigSnapshot::WaitForChange(Milliseconds timeout) {
          !state_->status.ok();
 }
 
-}  // namespace keel::client
+}  // namespace keel

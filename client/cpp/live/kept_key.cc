@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -50,7 +50,7 @@ void KeptKey::Run() {
   is_stored_ = false;
   watcher_.reset();
   if (lease_.IsNone()) return;
-  const Leases leases(client_, {.timeout = kFinalRevokeTimeout});
+  const Leases leases(client_->WithTimeout(kFinalRevokeTimeout));
   (void)Waiter().Call<RevokeResult>(leases, &Leases::StartRevoke, RevokeRequest{lease_},
                                     kFinalRevokeTimeout);
 }
@@ -58,7 +58,7 @@ void KeptKey::Run() {
 Status KeptKey::RefreshLease() {
   const auto now = Waiter::Clock::now();
   if (!lease_.IsNone() && now < renewal_due_) return {};
-  const Leases leases(client_, {.timeout = kKeptKeyTimeout});
+  const Leases leases(client_->WithTimeout(kKeptKeyTimeout));
   if (!lease_.IsNone()) {
     const Result<RenewResult> renewed = worker_.waiter().Call<RenewResult>(
         leases, &Leases::StartRenew, RenewRequest{lease_}, kKeptKeyTimeout);
@@ -82,20 +82,20 @@ Status KeptKey::RefreshLease() {
 Status KeptKey::PutIfNeeded() {
   if (!must_put_) return {};
   watcher_.reset();
-  PutRequest put{.key = options_.key(lease_), .lease = lease_};
+  PutRequest put(options_.key(lease_), "", {.lease = lease_});
   {
     const MutexLock lock(&mutex_);
     put.value = value_;
     must_put_ = false;
   }
-  const Kv kv(client_, {.timeout = kKeptKeyTimeout});
+  const Kv kv = client_->WithTimeout(kKeptKeyTimeout);
   KEEL_ASSIGN_OR_RETURN(const PutResult result,
                         worker_.waiter().Call<PutResult>(kv, &Kv::StartPut, put, kKeptKeyTimeout));
   ForgetOutage(*client_);
   put_revision_ = result.header.revision;
   const WatchRequest deletes{
       .range = KeyRange::One(put.key), .start = put_revision_.Next(), .puts = false};
-  watcher_.emplace(client_, deletes, ViewOptions(), [this](const Result<WatchBatch>& batch) {
+  watcher_.emplace(*client_, deletes, [this](const Result<WatchBatch>& batch) {
     // A user that may only write the key keeps it without a watch.
     if (batch.status().code() == Code::kPermissionDenied) return;
     must_put_ = true;
@@ -121,4 +121,4 @@ void KeptKey::OnFailure(const Status& status) {
   worker_.waiter().Pause(kPauseAfterRefusal);
 }
 
-}  // namespace keel::client
+}  // namespace keel

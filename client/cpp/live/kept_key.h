@@ -14,10 +14,11 @@
 
 #include "base/mutex.h"
 #include "client/cpp/live/worker.h"
+#include "keel/client.h"
 #include "keel/lease.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 class KeptKey {
  public:
@@ -69,4 +70,4 @@ class KeptKey {
   Worker worker_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

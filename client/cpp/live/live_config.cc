@@ -7,32 +7,39 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/text.h"
 #include "client/cpp/live/cache_file.h"
 #include "client/cpp/live/release_client.h"
 #include "client/cpp/live/worker.h"
 
-namespace keel::client::internal {
+namespace keel::internal {
 
-std::vector<std::string> FieldPathOf(const std::string& name, const ConfigValues& values) {
+ConfigKey::ConfigKey(const std::string& prefix, const std::string& name, const ConfigValues& values)
+    : key_(prefix + name), text_(values.at(name)) {
   constexpr size_t kLevelsMax = 32;
-  std::vector<std::string> path;
   size_t begin = 0;
-  for (size_t slash = name.find('/'); slash != std::string::npos && path.size() + 1 < kLevelsMax;
+  for (size_t slash = name.find('/'); slash != std::string::npos && path_.size() + 1 < kLevelsMax;
        slash = name.find('/', slash + 1)) {
     if (values.contains(name.substr(0, slash))) continue;
-    path.push_back(name.substr(begin, slash - begin));
+    path_.push_back(name.substr(begin, slash - begin));
     begin = slash + 1;
   }
-  path.push_back(name.substr(begin));
-  return path;
+  path_.push_back(name.substr(begin));
+  const auto below = values.lower_bound(name + "/");
+  has_keys_below_ = below != values.end() && below->first.starts_with(name + "/");
 }
 
-Status ValueDoesNotFit(const std::string& key) {
-  return InvalidArgument("the value of " + QuoteValue(key) + " does not fit the type of its field");
+Status ConfigKey::ReadInto(JsonTarget field, bool may_be_null) const {
+  if (has_keys_below_)
+    return InvalidArgument("the key " + QuoteValue(key_) + " has both a value and keys below it");
+  if (DecodeAsString(text_, field).ok()) return {};
+  return (may_be_null || Trim(text_) != "null") && DecodeJson(text_, field).ok() ? Status()
+                                                                                 : DoesNotFit();
 }
 
-Status ValueHasKeysBelow(const std::string& key) {
-  return InvalidArgument("the key " + QuoteValue(key) + " has both a value and keys below it");
+Status ConfigKey::DoesNotFit() const {
+  return InvalidArgument("the value of " + QuoteValue(key_) +
+                         " does not fit the type of its field");
 }
 
 // The worker's thread shares this with the owner, so that a callback may destroy its config.
@@ -44,7 +51,7 @@ class ConfigFollower::State {
         releases_(client, options_.prefix, options_.instance),
         cache_({.directory = options_.cache_directory,
                 .kind = "config",
-                .subject = Kv(client).view().prefix + options_.prefix}) {}
+                .subject = client->view().prefix + options_.prefix}) {}
 
   [[nodiscard]] Worker& worker() { return worker_; }
   [[nodiscard]] std::shared_ptr<const ConfigInfo> current() const {
@@ -118,8 +125,9 @@ class ConfigFollower::State {
 
   // Reads the versions on offer, and takes the first acceptable one.
   Status Refresh(std::optional<Milliseconds> timeout) {
-    snapshot_.emplace(client_, &worker_.waiter(),
-                      ViewOptions{.timeout = timeout, .read = ReadMode::kLinearizable});
+    snapshot_.emplace(client_->WithTimeout(timeout.value_or(client_->view().timeout))
+                          .WithReadMode(ReadMode::kLinearizable),
+                      &worker_.waiter());
     KEEL_ASSIGN_OR_RETURN(const std::vector<Offer> offers, releases_.ReadOffers(&*snapshot_));
     const std::shared_ptr<const ConfigInfo> before = current();
     std::erase_if(verdicts_, [&](const auto& verdict) {
@@ -237,4 +245,4 @@ void ConfigFollower::Close() {
   state->Close();
 }
 
-}  // namespace keel::client::internal
+}  // namespace keel::internal

@@ -11,7 +11,7 @@
 
 #include "keel/services.h"
 
-namespace keel::client {
+namespace keel {
 
 class Picker {
  public:
@@ -57,4 +57,4 @@ class Picker {
   size_t turn_ = 0;
 };
 
-}  // namespace keel::client
+}  // namespace keel

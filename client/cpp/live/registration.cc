@@ -8,7 +8,7 @@
 #include "client/cpp/live/kept_key.h"
 #include "keel/services.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -57,19 +57,19 @@ Status CheckServiceName(std::string_view name) {
                          ": want one without a slash, such as orders");
 }
 
-Result<Registration> Registration::Register(const Client* client, const std::string& name,
+Result<Registration> Registration::Register(const Client& client, const std::string& name,
                                             const ServiceInstance& instance,
                                             const RegisterOptions& options) {
-  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client->core()));
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client.core()));
   KEEL_RETURN_IF_ERROR(CheckServiceName(name));
   KEEL_RETURN_IF_ERROR(CheckRegistration(instance, options));
   const std::string key = kServicesPrefix + name + "/" + instance.address;
   auto kept = std::make_unique<KeptKey>(
-      client, KeptKey::Options{.key = [key](LeaseId /*lease*/) { return std::string(key); },
-                               .value = instance.Encode(),
-                               .ttl = options.ttl,
-                               .description = "the registration " + key,
-                               .is_awaited = true});
+      &client, KeptKey::Options{.key = [key](LeaseId /*lease*/) { return std::string(key); },
+                                .value = instance.Encode(),
+                                .ttl = options.ttl,
+                                .description = "the registration " + key,
+                                .is_awaited = true});
   KEEL_RETURN_IF_ERROR(kept->AwaitStart());
   return Registration(std::move(kept));
 }
@@ -85,4 +85,4 @@ void Registration::Close() {
   if (key_ != nullptr) key_->Close();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -138,4 +138,4 @@ void ReleaseClient::Report(const std::string& version, const std::optional<Rejec
           .description = "this instance's report under " + releases::ReportsPrefix(prefix_)});
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -11,9 +11,10 @@
 
 #include "client/cpp/live/kept_key.h"
 #include "client/cpp/live/snapshot.h"
+#include "keel/client.h"
 #include "keel/releases.h"
 
-namespace keel::client {
+namespace keel {
 
 // A watch does not notice that the cluster was restored to an older revision, so instances read
 // their config again after this time.
@@ -74,4 +75,4 @@ class ReleaseClient {
   std::optional<KeptKey> report_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

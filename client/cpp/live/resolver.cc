@@ -10,7 +10,7 @@
 #include "client/cpp/live/worker.h"
 #include "keel/services.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -41,7 +41,7 @@ class Resolver::State {
         options_(std::move(options)),
         cache_({.directory = options_.cache_directory,
                 .kind = "service",
-                .subject = Kv(client).view().prefix + name}) {}
+                .subject = client->view().prefix + name}) {}
 
   [[nodiscard]] Worker& worker() { return worker_; }
   [[nodiscard]] std::vector<ServiceInstance> instances() const {
@@ -135,18 +135,19 @@ class Resolver::State {
   Result<bool> Probe() {
     const Revision seen =
         watcher_ ? std::max(revision_, watcher_->next_revision().Prev()) : revision_;
-    const Kv kv(client_, {.timeout = kProbeTimeout, .read = ReadMode::kLinearizable});
+    const Kv kv = client_->WithTimeout(kProbeTimeout).WithReadMode(ReadMode::kLinearizable);
     KEEL_ASSIGN_OR_RETURN(
         const GetResult result,
-        worker_.waiter().Call<GetResult>(
-            kv, &Kv::StartGet, GetRequest{.range = KeyRange::One(prefix_)}, kProbeTimeout));
+        worker_.waiter().Call<GetResult>(kv, &Kv::StartGet, GetRequest(KeyRange::One(prefix_)),
+                                         kProbeTimeout));
     revision_ = result.header.revision;
     return revision_ < seen || result.header.cluster_id != cluster_id_;
   }
 
   Status List(std::optional<Milliseconds> timeout) {
-    Snapshot snapshot(client_, &worker_.waiter(),
-                      {.timeout = timeout, .read = ReadMode::kLinearizable});
+    Snapshot snapshot(client_->WithTimeout(timeout.value_or(client_->view().timeout))
+                          .WithReadMode(ReadMode::kLinearizable),
+                      &worker_.waiter());
     KEEL_ASSIGN_OR_RETURN(const auto values, snapshot.List(prefix_));
     revision_ = snapshot.revision();
     const uint64_t earlier_id = std::exchange(cluster_id_, snapshot.cluster_id());
@@ -154,9 +155,9 @@ class Resolver::State {
     watcher_.reset();
     TakeChanges();  // the list is newer
     registered_ = ParseInstances(values);
-    watcher_.emplace(client_,
+    watcher_.emplace(*client_,
                      WatchRequest{.range = KeyRange::Prefix(prefix_), .start = revision_.Next()},
-                     ViewOptions(), [this](const Result<WatchBatch>& batch) { OnBatch(batch); });
+                     [this](const Result<WatchBatch>& batch) { OnBatch(batch); });
     return {};
   }
 
@@ -244,11 +245,11 @@ class Resolver::State {
   bool has_warned_ = false;
 };
 
-Result<Resolver> Resolver::Resolve(const Client* client, const std::string& name,
+Result<Resolver> Resolver::Resolve(const Client& client, const std::string& name,
                                    ResolveOptions options) {
-  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client->core()));
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client.core()));
   KEEL_RETURN_IF_ERROR(CheckServiceName(name));
-  const auto state = std::make_shared<State>(client, name, std::move(options));
+  const auto state = std::make_shared<State>(&client, name, std::move(options));
   Resolver resolver(state);
   state->worker().Start([state] { state->Run(); });
   KEEL_RETURN_IF_ERROR(state->worker().AwaitStart());
@@ -280,4 +281,4 @@ void Resolver::Close() {
   if (const std::shared_ptr<State> state = state_) state->Close();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -4,7 +4,7 @@
 
 #include "client/cpp/live/worker.h"
 
-namespace keel::client {
+namespace keel {
 
 std::map<std::string, std::string> EntriesUnder(const std::map<std::string, std::string>& entries,
                                                 const std::string& prefix) {
@@ -23,8 +23,8 @@ bool Snapshot::IsListed(const std::string& key) const {
 
 Status Snapshot::Read(const KeyRange& range) {
   constexpr uint64_t kPageKeys = 500;
-  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client_->core()));
-  GetRequest request{.range = range, .limit = kPageKeys, .revision = revision_};
+  KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*kv_.view().core));
+  GetRequest request(range, {.limit = kPageKeys, .revision = revision_});
   while (true) {
     KEEL_ASSIGN_OR_RETURN(
         GetResult page, waiter_->Call<GetResult>(kv_, &Kv::StartGet, request, kv_.view().timeout));
@@ -34,7 +34,7 @@ Status Snapshot::Read(const KeyRange& range) {
     if (!page.more || page.kvs.empty()) break;
     request.range.begin = page.kvs.back().key + '\0';
   }
-  ForgetOutage(*client_);
+  ForgetOutage(kv_);
   revision_ = request.revision;
   unwatched_.push_back(range);
   return {};
@@ -89,7 +89,7 @@ bool Snapshot::WaitForChange(Waiter::Clock::time_point deadline) {
   for (const KeyRange& range : std::exchange(unwatched_, {})) {
     const bool is_filtered = range.IsOne() && filters_.contains(range.begin);
     watchers_.emplace_back(
-        client_, WatchRequest{.range = range, .start = revision_.Next()}, ViewOptions(),
+        kv_, WatchRequest{.range = range, .start = revision_.Next()},
         [this, is_filtered](const Result<WatchBatch>& batch) { OnBatch(batch, is_filtered); });
   }
   // A stream of changes that do not matter must not keep the caller past the deadline or a stop.
@@ -99,4 +99,4 @@ bool Snapshot::WaitForChange(Waiter::Clock::time_point deadline) {
   return has_changed_;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -19,7 +19,7 @@
 #include "client/cpp/live/waiter.h"
 #include "keel/watch.h"
 
-namespace keel::client {
+namespace keel {
 
 // Returns the entries whose key has the prefix, without it.
 [[nodiscard]] std::map<std::string, std::string> EntriesUnder(
@@ -27,8 +27,7 @@ namespace keel::client {
 
 class Snapshot {
  public:
-  Snapshot(const Client* client, Waiter* waiter, ViewOptions options)
-      : client_(client), kv_(client, std::move(options)), waiter_(waiter) {}
+  Snapshot(Kv kv, Waiter* waiter) : kv_(std::move(kv)), waiter_(waiter) {}
 
   [[nodiscard]] Result<std::optional<std::string>> Get(const std::string& key);
   [[nodiscard]] Result<std::map<std::string, std::string>> List(const std::string& prefix);
@@ -52,7 +51,6 @@ class Snapshot {
   void OnBatch(const Result<WatchBatch>& batch, bool is_filtered);
   [[nodiscard]] bool HasChanged();
 
-  const Client* const client_;
   const Kv kv_;
   Waiter* const waiter_;
   Revision revision_;
@@ -74,4 +72,4 @@ class Snapshot {
   std::deque<Watcher> watchers_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

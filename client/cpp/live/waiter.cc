@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -66,4 +66,4 @@ Status Waiter::Await(const std::function<bool()>& is_done, Milliseconds timeout)
   return {};
 }
 
-}  // namespace keel::client
+}  // namespace keel

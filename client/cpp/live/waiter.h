@@ -13,7 +13,7 @@
 #include "base/mutex.h"
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 class Waiter {
  public:
@@ -66,4 +66,4 @@ class Waiter {
   const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -6,7 +6,7 @@
 
 #include "client/cpp/core/dispatcher.h"
 
-namespace keel::client {
+namespace keel {
 
 bool IsLastingFailure(const Status& status) {
   const ErrorKind kind = ErrorKindOf(status);
@@ -29,20 +29,20 @@ void CallSafely(const std::string& name, const std::function<void()>& callback) 
   }
 }
 
-bool IsOutageKnown(const Client& client) {
-  return client.core()->NowUs() < client.core()->known_outage_end_us();
+bool IsOutageKnown(const Kv& client) {
+  return client.view().core->NowUs() < client.view().core->known_outage_end_us();
 }
 
-void RememberOutage(const Client& client) {
+void RememberOutage(const Kv& client) {
   constexpr Milliseconds kOutageMemory{10'000};
-  client.core()->known_outage_end_us() = client.core()->NowUs() + ToUs(kOutageMemory);
+  client.view().core->known_outage_end_us() = client.view().core->NowUs() + ToUs(kOutageMemory);
 }
 
-void ForgetOutage(const Client& client) { client.core()->known_outage_end_us() = 0; }
+void ForgetOutage(const Kv& client) { client.view().core->known_outage_end_us() = 0; }
 
 Status KnownOutageError() { return Unavailable("the cluster was unavailable a moment ago"); }
 
-Status RetryFor(const Client& client, Milliseconds timeout, Waiter* waiter,
+Status RetryFor(const Kv& client, Milliseconds timeout, Waiter* waiter,
                 const std::function<Status(Milliseconds)>& read) {
   const auto deadline = Waiter::Clock::now() + timeout;
   Status status = Unavailable("the cluster is unavailable");
@@ -101,4 +101,4 @@ Status Worker::AwaitStart(std::optional<Milliseconds> timeout) {
   return *start_;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -12,7 +12,7 @@
 #include "base/mutex.h"
 #include "client/cpp/live/waiter.h"
 
-namespace keel::client {
+namespace keel {
 
 // After this time without the cluster, a program starts from its cache, or without a registration.
 inline constexpr Milliseconds kStartTimeout{3'000};
@@ -28,14 +28,14 @@ void CallSafely(const std::string& name, const std::function<void()>& callback);
 
 // A client waits for kStartTimeout only once. It remembers a wait that was in vain for ten seconds,
 // or until the cluster answers.
-[[nodiscard]] bool IsOutageKnown(const Client& client);
-void RememberOutage(const Client& client);
-void ForgetOutage(const Client& client);
+[[nodiscard]] bool IsOutageKnown(const Kv& client);
+void RememberOutage(const Kv& client);
+void ForgetOutage(const Kv& client);
 // The error of a start that has not waited, because the outage was known.
 [[nodiscard]] Status KnownOutageError();
 
 // Calls `read` with the time that is left, until it succeeds, fails for good, or the time is over.
-[[nodiscard]] Status RetryFor(const Client& client, Milliseconds timeout, Waiter* waiter,
+[[nodiscard]] Status RetryFor(const Kv& client, Milliseconds timeout, Waiter* waiter,
                               const std::function<Status(Milliseconds)>& read);
 
 class Worker {
@@ -68,4 +68,4 @@ class Worker {
   std::optional<Status> start_ KEEL_GUARDED_BY(start_mutex_);
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -37,6 +37,7 @@ foreach(folder base api/releases net net/http2 net/io net/rpc net/tls net/transp
   set_source_files_properties(${files} PROPERTIES UNITY_GROUP ${group})
   target_sources(keel PRIVATE ${files})
 endforeach()
+set_source_files_properties(${root}client/cpp/fields.cc PROPERTIES UNITY_GROUP client_cpp_live)
 set_target_properties(keel PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
 foreach(name boost boost_asio_detail_posix_thread_function boost_asio_signal_handler
              api authpb etcdserverpb mvccpb v3electionpb v3lockpb)
@@ -51,8 +52,8 @@ target_compile_options(keel PRIVATE -w)
 target_include_directories(keel BEFORE PRIVATE ${root} ${root}client/cpp/include ${out}/lite)
 target_include_directories(keel SYSTEM INTERFACE ${out}/include)
 target_link_libraries(keel
-  PUBLIC Boost::headers nlohmann_json::nlohmann_json Threads::Threads
-  PRIVATE protobuf::libprotobuf-lite ${KEEL_NGHTTP2} ${KEEL_XXHASH} ZLIB::ZLIB OpenSSL::SSL ${CMAKE_DL_LIBS})
+  PUBLIC Threads::Threads
+  PRIVATE Boost::headers nlohmann_json::nlohmann_json protobuf::libprotobuf-lite ${KEEL_NGHTTP2} ${KEEL_XXHASH} ZLIB::ZLIB OpenSSL::SSL ${CMAKE_DL_LIBS})
 
 add_custom_target(keel_headers
   COMMAND ${CMAKE_COMMAND} -Droot=${root} -Dout=${out}/include -P ${CMAKE_CURRENT_SOURCE_DIR}/copy_headers.cmake)

@@ -55,7 +55,7 @@ Async<Json> ListArticles(const Request& request, Transaction& txn) {
 }
 
 Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
-  static const client::Cache cache(Keel(), {.prefix = kTexts, .timeout = RequestTimeout()});
+  static const keel::Cache cache(Keel().WithPrefix(kTexts).WithTimeout(RequestTimeout()));
   const auto article = co_await cache.Get<Article>(request.id, kOrThrow);
   Metric("shop_cache_hits_total") = static_cast<double>(cache.hits());
   Metric("shop_cache_misses_total") = static_cast<double>(cache.misses());
@@ -65,13 +65,12 @@ Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
 // Each version is the value of the key just before the revision that wrote the next one.
 Async<Json> ListVersions(const Request& request, Transaction& /*txn*/) {
   Json versions = Json::array();
-  client::GetRequest read{.range = client::KeyRange::One(kTexts + request.id)};
+  keel::GetRequest read(keel::KeyRange::One(kTexts + request.id));
   while (versions.size() < kVersionsListedMax) {
-    const client::Kv kv = Home(request.context);
-    keel::Result<client::GetResult> result = co_await kv.Get(read, use_awaitable);
+    keel::Result<keel::GetResult> result = co_await Home(request.context).Get(read, use_awaitable);
     // Keel has compacted the older revisions.
     if (result.status().code() == keel::Code::kOutOfRange) break;
-    const client::GetResult found = ValueOrThrow(std::move(result));
+    const keel::GetResult found = OrThrow(std::move(result));
     if (found.kvs.empty()) break;
     versions.push_back(Json::parse(found.kvs[0].value));
     read.revision = found.kvs[0].mod_revision.Prev();

@@ -100,7 +100,7 @@ std::string NewId() { return SortableTime(NowMs()) + "-" + RandomHex(6); }
 
 bool IsName(std::string_view text) {
   // A number that is padded to 20 digits would be a second name for the row of that number.
-  return !text.empty() && text.size() <= 64 && keel::client::RowId(text).text() == text &&
+  return !text.empty() && text.size() <= 64 && keel::RowId(text).text() == text &&
          text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") == std::string_view::npos;
 }
 

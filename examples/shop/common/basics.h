@@ -2,8 +2,8 @@
 //
 // A service runs all of its code on one thread, so nothing here needs a lock.
 //
-// g++ 12 miscompiles braced values inside a co_await expression, even default arguments such as
-// that of Kv's constructor. So the shop gives such a value a name first, and passes the name.
+// g++ 12 miscompiles a braced struct inside a co_await expression. libkeel refuses one where it is
+// unsafe; for its own coroutines, the shop gives such a value a name first.
 #pragma once
 
 #include <keel/asio.h>

@@ -1,7 +1,6 @@
 #include "examples/shop/common/connection.h"
 
 #include <gflags/gflags.h>
-#include <keel/async_transact.h>
 
 #include <cstdlib>
 #include <iostream>
@@ -18,46 +17,41 @@ namespace shop {
 
 namespace {
 
-Async<> FollowChanges(std::string prefix, std::function<void(const client::Event&)> on_change) {
-  const client::GetRequest now{.range = client::KeyRange::One(prefix)};
-  const client::Kv kv(Keel());
-  const auto start = co_await kv.Get(now, kOrThrow);
-  client::Watcher watcher(
-      Keel(), {.range = client::KeyRange::Prefix(prefix), .start = start.header.revision.Next()});
-  on_change(client::Event());
+Async<> FollowChanges(std::string prefix, std::function<void(const keel::Event&)> on_change) {
+  const auto start = co_await Keel().Get(keel::KeyRange::One(prefix), kOrThrow);
+  keel::Watcher watcher(
+      Keel(), {.range = keel::KeyRange::Prefix(prefix), .start = start.header.revision.Next()});
+  on_change(keel::Event());
   while (true) {
-    const auto batch = ValueOrThrow(co_await watcher.Next(use_awaitable));
-    for (const client::Event& event : batch.events) on_change(event);
+    const auto batch = co_await watcher.Next(kOrThrow);
+    for (const keel::Event& event : batch.events) on_change(event);
   }
 }
 
 }  // namespace
 
-client::Options KeelOptions() {
-  client::Options options{.endpoints = {}, .timeout = 5s, .backoff_max = 100ms};
+keel::Options KeelOptions() {
+  keel::Options options{.timeout = 5s, .backoff_max = 100ms};
+  options.on_worker_error = [](const keel::Status& error) {
+    boost::asio::post(EventLoop(), [error] { Log("failed", {{"error", error.ToString()}}); });
+  };
   std::istringstream list(FLAGS_endpoints);
   for (std::string each; std::getline(list, each, ',');) options.endpoints.push_back(each);
   if (!FLAGS_cacert.empty()) {
-    options.tls = client::TlsOptions{
+    options.tls = keel::TlsOptions{
         .certificate_file = FLAGS_cert, .key_file = FLAGS_key, .trusted_ca_file = FLAGS_cacert};
   }
   return options;
 }
 
-const client::Client* Keel() {
-  static const client::Client client(KeelOptions());
-  return &client;
+const keel::Client& Keel() {
+  static const keel::Client client(KeelOptions());
+  return client;
 }
 
 Duration RequestTimeout() { return Duration(FLAGS_timeout_ms); }
 
-client::Kv Home(const RequestContext& context) {
-  return client::Kv(Keel(), {.timeout = context.TimeLeft()});
-}
-
-void ValueOrThrow(const keel::Status& status) {
-  if (!status.ok()) throw Error(503, "unavailable", "Keel: " + status.ToString());
-}
+keel::Kv Home(const RequestContext& context) { return Keel().WithTimeout(context.TimeLeft()); }
 
 void RefuseToStart(const std::string& reason) {
   std::cerr << "cannot start: " << reason << "; --help lists the flags\n";
@@ -65,9 +59,9 @@ void RefuseToStart(const std::string& reason) {
 }
 
 void RepeatAtStart(const std::string& name, const std::function<keel::Status()>& call) {
-  using enum client::ErrorKind;
+  using enum keel::ErrorKind;
   for (keel::Status status = call(); !status.ok(); status = call()) {
-    const client::ErrorKind kind = client::ErrorKindOf(status);
+    const keel::ErrorKind kind = keel::ErrorKindOf(status);
     if (kind == kDenied || kind == kTls || kind == kInvalidArgument) {
       RefuseToStart(status.ToString());
     }
@@ -76,16 +70,16 @@ void RepeatAtStart(const std::string& name, const std::function<keel::Status()>&
   }
 }
 
-Async<> RunTransaction(client::Kv kv, std::function<Async<>(Transaction&)> work) {
+Async<> RunTransaction(keel::Kv kv, std::function<Async<>(Transaction&)> work) {
   int attempts = 0;
   const auto counted = [&](Transaction& txn) {
     if (++attempts > 1) ++Metric("shop_conflicts_total");
     return work(txn);
   };
-  ValueOrThrow(co_await client::AsyncTransact(kv, counted));
+  co_await Transact(kv, counted, kOrThrow);
 }
 
-void Watch(std::string prefix, std::function<void(const client::Event&)> on_change) {
+void Watch(std::string prefix, std::function<void(const keel::Event&)> on_change) {
   Repeat("watch " + prefix, [prefix, on_change] { return FollowChanges(prefix, on_change); });
 }
 

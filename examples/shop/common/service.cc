@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <cstdlib>
@@ -31,7 +32,7 @@ constexpr double kRetriesPerCall = 0.2;
 constexpr double kRetryBudgetMax = 10;
 constexpr int kCallAttemptsMax = 3;
 
-client::Seconds LeaseTtl() { return client::Seconds(std::max(FLAGS_lease_seconds, 1U)); }
+keel::Seconds LeaseTtl() { return keel::Seconds(std::max(FLAGS_lease_seconds, 1U)); }
 
 Error BadRequest(const std::string& message) { return {400, "bad_request", message}; }
 
@@ -109,31 +110,24 @@ std::string Request::IdempotencyKey() const {
   return key;
 }
 
-client::ListOptions Request::Page() const {
-  return {.descending = true, .limit = kPageSize, .after = Parameter("after")};
+keel::Query<keel::Untyped> Request::PageOf(const keel::Query<keel::Untyped>& query) const {
+  return query.Descending().Limit(kPageSize).After(FindParameter(http, "after"));
 }
 
-client::QueryOptions Request::PageWhere(client::Fields equal) const {
-  return {.equal = std::move(equal),
-          .descending = true,
-          .limit = kPageSize,
-          .cursor = FindParameter(http, "after")};
-}
-
-Json ToPage(const keel::Result<client::RowPage<Json>>& page) {
-  if (client::ErrorKindOf(page.status()) == client::ErrorKind::kInvalidArgument) {
+Json ToPage(const keel::Result<keel::RowPage<Json>>& page) {
+  if (keel::ErrorKindOf(page.status()) == keel::ErrorKind::kInvalidArgument) {
     throw BadRequest("the parameter 'after' is invalid");
   }
-  ValueOrThrow(page.status());
+  OrThrow(page.status());
   Json reply = {{"items", Json::array()}};
-  for (const auto& row : page->rows) reply["items"].push_back(ValueOrThrow(row.value));
+  for (const auto& row : page->rows) reply["items"].push_back(OrThrow(row.value));
   if (!page->cursor.empty()) reply["next"] = page->cursor;
   return reply;
 }
 
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
-  const client::ListOptions page = request.Page();
-  const auto rows = co_await txn.List<Json>(prefix, page, kOrThrow);
+  const auto rows = co_await txn.ListAfter<Json>(
+      prefix, request.Parameter("after"), {.descending = true, .limit = kPageSize}, kOrThrow);
   Json reply = {{"items", Json::array()}};
   for (const auto& row : rows) reply["items"].push_back(row.value);
   if (rows.size() == kPageSize) reply["next"] = rows.back().id;
@@ -145,7 +139,7 @@ Service::Service(std::string name, int argc, char** argv)
   gflags::SetUsageMessage("the shop's " + name_ + " service; see docs/tutorial/shop.md");
   gflags::ParseCommandLineFlags(&argc, &argv, true);
   try {
-    ValueOrThrow(Keel()->status());
+    OrThrow(Keel().status());
     server_ = std::make_unique<HttpServer>(
         FLAGS_host, FLAGS_port, [this](HttpRequest http) { return Handle(std::move(http)); });
   } catch (const std::exception& error) {
@@ -158,17 +152,21 @@ void Service::Route(std::string pattern, Access access, Handler handler) {
 }
 
 void Service::Work(const Queue& queue, TaskHandler handler) {
-  worker_ = StartWorker(queue, std::move(handler), LeaseTtl());
+  CreateQueue(queue);
+  is_working_ = true;
+  const auto on_end = [this](const std::exception_ptr& /*failure*/) { is_working_ = false; };
+  co_spawn(EventLoop(), RunTasks(queue, std::move(handler), LeaseTtl()),
+           boost::asio::bind_cancellation_slot(stop_tasks_.slot(), on_end));
 }
 
 void Service::Run() {
   Log("started", {{"service", name_}, {"address", server_->address()}, {"pid", getpid()}});
   boost::asio::signal_set signals(EventLoop(), SIGTERM, SIGINT);
   signals.async_wait([this](boost::system::error_code, int) { Spawn(Stop()); });
-  const client::ServiceInstance instance{.address = server_->address(),
-                                         .weight = FLAGS_weight,
-                                         .labels = {{"pid", std::to_string(getpid())}}};
-  auto registration = client::Registration::Register(Keel(), name_, instance, {.ttl = LeaseTtl()});
+  const keel::ServiceInstance instance{.address = server_->address(),
+                                       .weight = FLAGS_weight,
+                                       .labels = {{"pid", std::to_string(getpid())}}};
+  auto registration = keel::Registration::Register(Keel(), name_, instance, {.ttl = LeaseTtl()});
   if (!registration.ok()) RefuseToStart(registration.status().ToString());
   registration_ = std::move(*registration);
   Repeat("check Keel", [this] { return CheckKeel(); });
@@ -194,6 +192,9 @@ Async<HttpReply> Service::Handle(HttpRequest http) {
   } catch (const Error& error) {
     status = error.status;
     body = {{"code", error.code}, {"message", error.what()}};
+  } catch (const keel::Error& error) {
+    status = 503;
+    body = {{"code", "unavailable"}, {"message", std::string("Keel: ") + error.what()}};
   } catch (const std::exception& error) {
     Log("failed", {{"request_id", context.request_id}, {"error", error.what()}});
     status = 500;
@@ -240,7 +241,7 @@ Async<Json> Service::Dispatch(Request& request, std::string& route) {
 void Service::Resolve(const std::vector<std::string>& services) {
   for (const std::string& service : services) {
     RepeatAtStart("resolve " + service, [&] {
-      auto resolver = client::Resolver::Resolve(Keel(), service);
+      auto resolver = keel::Resolver::Resolve(Keel(), service);
       if (resolver.ok()) resolvers_.emplace(service, std::move(*resolver));
       return resolver.status();
     });
@@ -249,7 +250,7 @@ void Service::Resolve(const std::vector<std::string>& services) {
 
 Async<Json> Service::Call(RequestContext context, std::string service, std::string path,
                           Json body) {
-  const client::Resolver& resolver = resolvers_.at(service);
+  const keel::Resolver& resolver = resolvers_.at(service);
   const HttpRequest request{.method = "POST",
                             .target = std::move(path),
                             .headers = {{"x-request-id", context.request_id}},
@@ -257,7 +258,7 @@ Async<Json> Service::Call(RequestContext context, std::string service, std::stri
   retry_budget_ = std::min(retry_budget_ + kRetriesPerCall, kRetryBudgetMax);
   std::string address;
   for (int attempt = 0;; ++attempt) {
-    std::optional<client::ServiceInstance> picked = resolver.PickRoundRobin();
+    std::optional<keel::ServiceInstance> picked = resolver.PickRoundRobin();
     // Other calls take turns too, so the next instance may be the one that has just failed.
     if (picked && picked->address == address) picked = resolver.PickRoundRobin();
     if (!picked) throw Error(503, "unavailable", "no instance of " + service + " runs");
@@ -279,9 +280,7 @@ Async<Json> Service::Call(RequestContext context, std::string service, std::stri
 
 // An instance is ready while a majority of Keel's members answers its reads.
 Async<> Service::CheckKeel() {
-  const client::Kv kv(Keel());
-  const std::string key = "services/" + name_ + "/";
-  co_await kv.Get(key, kOrThrow);
+  co_await Keel().Get("services/" + name_ + "/", kOrThrow);
   ready_until_ = std::chrono::steady_clock::now() + LeaseTtl();
   co_await Sleep(Duration(LeaseTtl()) / 4);
 }
@@ -293,17 +292,12 @@ bool Service::IsReady() const {
 Async<> Service::Stop() {
   is_stopping_ = true;
   const auto deadline = std::chrono::steady_clock::now() + kShutdownTimeout;
-  // The running tasks need this thread, so another one waits for them.
-  has_running_tasks_ = true;
-  std::thread([this] {
-    worker_.reset();
-    boost::asio::post(EventLoop(), [this] { has_running_tasks_ = false; });
-  }).detach();
+  stop_tasks_.emit(boost::asio::cancellation_type::terminal);
   // If Keel cannot be reached, this holds up the requests for two seconds, but they need Keel too.
   registration_->Close();
   co_await Sleep(kDrainTime);
   server_->Close();
-  const auto unfinished = [this] { return server_->busy() + (has_running_tasks_ ? 1 : 0); };
+  const auto unfinished = [this] { return server_->busy() + (is_working_ ? 1 : 0); };
   while (unfinished() > 0 && std::chrono::steady_clock::now() < deadline) {
     co_await Sleep(10ms);
   }

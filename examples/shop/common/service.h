@@ -31,10 +31,8 @@ struct Request {
   [[nodiscard]] std::string Parameter(const std::string& name) const;
   // The client chooses this key, and repeats it when it repeats the request.
   [[nodiscard]] std::string IdempotencyKey() const;
-  // Lists newest first. The parameter `after=ID` asks for the next page.
-  [[nodiscard]] client::ListOptions Page() const;
-  // The same for the rows of a table that have these values.
-  [[nodiscard]] client::QueryOptions PageWhere(client::Fields equal) const;
+  // Makes the query list newest first. The parameter `after` asks for the next page.
+  [[nodiscard]] keel::Query<keel::Untyped> PageOf(const keel::Query<keel::Untyped>& query) const;
 
   RequestContext context;
   HttpRequest http;
@@ -44,7 +42,7 @@ struct Request {
 };
 
 // These two return {"items": [...], "next": TEXT}, where the text is for the parameter `after`.
-[[nodiscard]] Json ToPage(const keel::Result<client::RowPage<Json>>& page);
+[[nodiscard]] Json ToPage(const keel::Result<keel::RowPage<Json>>& page);
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
 
 enum class Access : uint8_t { kAnyone, kCustomer, kClerk };
@@ -67,7 +65,7 @@ class Service {
 
   // Follows the instances of these services. Call it before Run; it waits until Keel has answered.
   void Resolve(const std::vector<std::string>& services);
-  [[nodiscard]] const std::map<std::string, client::Resolver>& resolvers() const {
+  [[nodiscard]] const std::map<std::string, keel::Resolver>& resolvers() const {
     return resolvers_;
   }
   // Posts to an instance of a resolved service, and tries others while the retry budget lasts.
@@ -89,12 +87,12 @@ class Service {
   const std::string name_;
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<HttpServer> server_;
-  std::optional<client::Registration> registration_;
-  std::map<std::string, client::Resolver> resolvers_;
-  std::optional<client::QueueWorker> worker_;
+  std::optional<keel::Registration> registration_;
+  std::map<std::string, keel::Resolver> resolvers_;
+  boost::asio::cancellation_signal stop_tasks_;
   std::chrono::steady_clock::time_point ready_until_;
   bool is_stopping_ = false;
-  bool has_running_tasks_ = false;
+  bool is_working_ = false;
   double retry_budget_ = 0;
 };
 

@@ -2,10 +2,6 @@
 
 #include <gflags/gflags.h>
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/post.hpp>
-#include <boost/asio/use_future.hpp>
-
 DEFINE_int32(task_attempts, 12, "Attempts at a task before it becomes a dead letter.");
 
 namespace shop {
@@ -17,7 +13,7 @@ constexpr Duration kTaskTimeout = 10s;
 constexpr Duration kFirstRetryDelay = 200ms;
 
 Async<> RunAndLog(const Queue& queue, const TaskHandler& handler,
-                  const client::ClaimedTask<Json>& task, Transaction& txn) {
+                  const keel::ClaimedTask<Json>& task, Transaction& txn) {
   Json body = task.body;
   const RequestContext context(body.value("request_id", ""), kTaskTimeout);
   body.erase("request_id");
@@ -37,28 +33,26 @@ Async<> RunAndLog(const Queue& queue, const TaskHandler& handler,
   }
 }
 
-void LogWorkerError(const keel::Status& error) {
-  boost::asio::post(EventLoop(), [error] { Log("failed", {{"error", error.ToString()}}); });
-}
-
 }  // namespace
 
 std::string LabelOf(const Queue& queue) { return queue.name().substr(queue.name().find('/') + 1); }
 
 void Push(const RequestContext& context, Transaction& txn, const Queue& queue, Json task,
-          const client::EnqueueOptions& options) {
+          keel::EnqueueOptions options, keel::References references) {
   task["request_id"] = context.request_id;
-  queue.Enqueue(txn, task, options);
+  queue.Enqueue(txn, task, options, std::move(references));
 }
 
-client::QueueWorker StartWorker(const Queue& queue, TaskHandler handler, Duration claim) {
-  CreateAtStart(queue, client::QueueSettings{FLAGS_task_attempts, kFirstRetryDelay});
-  // The worker's threads only wait here.
-  const auto run = [&queue, handler](const client::ClaimedTask<Json>& task, Transaction& txn) {
-    co_spawn(EventLoop(), RunAndLog(queue, handler, task, txn), boost::asio::use_future).get();
+void CreateQueue(const Queue& queue) {
+  CreateAtStart(queue, keel::QueueSettings{FLAGS_task_attempts, kFirstRetryDelay});
+}
+
+Async<> RunTasks(const Queue& queue, TaskHandler handler, Duration claim) {
+  const auto run = [&](const keel::ClaimedTask<Json>& task, Transaction& txn) {
+    return RunAndLog(queue, handler, task, txn);
   };
-  return queue.Work(client::Kv(Keel()), run,
-                    {.workers = kRunningTasksMax, .claim = claim, .on_error = LogWorkerError});
+  (void)co_await queue.Work(Keel(), run, {.workers = kRunningTasksMax, .claim = claim},
+                            use_awaitable);
 }
 
 }  // namespace shop

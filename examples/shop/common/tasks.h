@@ -3,8 +3,6 @@
 // outside that transaction must be idempotent.
 #pragma once
 
-#include <keel/queue.h>
-
 #include <functional>
 #include <string>
 
@@ -12,7 +10,7 @@
 
 namespace shop {
 
-using Queue = client::Queue<Json>;
+using Queue = keel::Queue<Json>;
 
 // The queues are named after the services that work on them.
 inline const Queue kOrderQueue("queue/order");
@@ -24,13 +22,13 @@ inline const Queue kMailQueue("queue/mail");
 
 // Enqueues the task with the id of its request. It exists if and only if the transaction commits.
 void Push(const RequestContext& context, Transaction& txn, const Queue& queue, Json task,
-          const client::EnqueueOptions& options = {});
+          keel::EnqueueOptions options = {}, keel::References references = {});
 
 // If the handler throws, the task is tried again later, with growing delays.
 using TaskHandler = std::function<Async<>(const RequestContext&, const Json& task, Transaction&)>;
 
-// Creates the queue, and runs its tasks on the service's thread, several at a time.
-[[nodiscard]] client::QueueWorker StartWorker(const Queue& queue, TaskHandler handler,
-                                              Duration claim);
+void CreateQueue(const Queue& queue);
+// Runs the tasks, several at a time, until it is cancelled.
+Async<> RunTasks(const Queue& queue, TaskHandler handler, Duration claim);
 
 }  // namespace shop

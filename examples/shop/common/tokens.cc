@@ -71,8 +71,8 @@ std::string SignToken(const Claims& claims, const SigningKey& key) {
 }
 
 Async<Claims> VerifyToken(Transaction& txn, std::string token) {
-  static const client::Cache public_keys(Keel(),
-                                         {.prefix = kPublicKeys, .timeout = RequestTimeout()});
+  static const keel::Cache public_keys(
+      Keel().WithPrefix(kPublicKeys).WithTimeout(RequestTimeout()));
   if (std::count(token.begin(), token.end(), '.') != 2) throw InvalidToken();
   const size_t first_dot = token.find('.');
   const size_t last_dot = token.rfind('.');

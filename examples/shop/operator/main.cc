@@ -20,14 +20,14 @@ constexpr uint64_t kDeadTasksListedMax = 100;
 // {__name__=~"shop:.*|ALERTS"}
 const std::string kSeriesQuery = "/api/v1/query?query=%7B__name__%3D~%22shop%3A.*%7CALERTS%22%7D";
 
-std::string IdOfTask(const Queue& queue, const client::TableRow<Json>& task) {
+std::string IdOfTask(const Queue& queue, const keel::TableRow<Json>& task) {
   return LabelOf(queue) + "-" + std::to_string(task.number());
 }
 
 // A queue is a table, with an index on the time at which a task has become a dead letter.
-Async<std::vector<client::TableRow<Json>>> FindDeadTasks(Transaction& txn, const Queue& queue) {
+Async<std::vector<keel::TableRow<Json>>> FindDeadTasks(Transaction& txn, const Queue& queue) {
   const Table<Json> tasks(queue.name());
-  const client::QueryOptions oldest{.order_by = "dead_ms", .limit = kDeadTasksListedMax};
+  const auto oldest = keel::OrderBy("dead_ms").Limit(kDeadTasksListedMax);
   const auto page = co_await tasks.Query(txn, oldest, kOrThrow);
   co_return page.rows;
 }
@@ -38,10 +38,10 @@ Async<Json> ListDeadLetters(Transaction& txn) {
     const auto dead = co_await FindDeadTasks(txn, *queue);
     Metric("shop_dead_letters{queue=\"" + LabelOf(*queue) + "\"}") =
         static_cast<double>(dead.size());
-    for (const client::TableRow<Json>& task : dead) {
+    for (const keel::TableRow<Json>& task : dead) {
       letters.push_back({{"id", IdOfTask(*queue, task)},
                          {"queue", LabelOf(*queue)},
-                         {"error", ValueOrThrow(task.value).value("error", "")}});
+                         {"error", OrThrow(task.value).value("error", "")}});
     }
   }
   co_return letters;
@@ -62,7 +62,7 @@ Json ListInstances(const Service& service) {
   Json instances;
   for (const auto& [name, resolver] : service.resolvers()) {
     instances[name] = Json::array();
-    for (const client::ServiceInstance& each : resolver.instances()) {
+    for (const keel::ServiceInstance& each : resolver.instances()) {
       instances[name].push_back({{"address", each.address}, {"labels", each.labels}});
     }
   }
@@ -92,7 +92,7 @@ Async<Json> PutEvent(const Request& request, Transaction& txn) {
 Async<Json> ReviveTask(const Request& request, Transaction& txn) {
   for (const Queue* queue : kQueues) {
     const auto dead = co_await FindDeadTasks(txn, *queue);
-    for (const client::TableRow<Json>& task : dead) {
+    for (const keel::TableRow<Json>& task : dead) {
       if (IdOfTask(*queue, task) == request.id) queue->Retry(txn, task.number());
     }
   }

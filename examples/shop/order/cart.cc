@@ -17,17 +17,16 @@ constexpr int64_t kSuppliedMax = 1'000'000'000;
 }  // namespace
 
 Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
-  const client::QueryOptions all;
-  const auto items = co_await kItems.Query(txn, all, kOrThrow);
-  const auto sold = co_await txn.List<int64_t>(kSold, kAllRows, kOrThrow);
-  const auto holds = co_await txn.List<int64_t>(kHolds, kAllRows, kOrThrow);
+  const auto items = co_await kItems.Query(txn, {}, kOrThrow);
+  const auto sold = co_await txn.List<int64_t>(kSold, kOrThrow);
+  const auto holds = co_await txn.List<int64_t>(kHolds, kOrThrow);
   Cart taken;
   for (const auto& [id, count] : sold) taken[id] += count;
   for (const auto& [id, count] : holds) taken[id.substr(0, id.find('/'))] += count;
   Json reply = Json::object();
   for (const auto& row : items.rows) {
     const std::string id = row.id.text();
-    const Item item = ValueOrThrow(row.value);
+    const Item item = OrThrow(row.value);
     reply[id] = item;
     reply[id]["available"] = std::max<int64_t>(0, item.supplied - taken[id]);
   }
@@ -47,7 +46,12 @@ Async<Json> PutItem(const Request& request, Transaction& txn) {
   }
   const auto old = co_await kItems.Get(txn, request.id, kOrThrow);
   if (old) {
-    kItems.Update(txn, request.id, {.set = Json(item).get<client::Fields>()});
+    kItems.Update(txn, request.id,
+                  keel::Set(&Item::name, item.name)
+                      .Set(&Item::name_zh, item.name_zh)
+                      .Set(&Item::picture, item.picture)
+                      .Set(&Item::cents, item.cents)
+                      .Set(&Item::supplied, item.supplied));
   } else {
     kItems.InsertWithId(txn, request.id, item);
   }
@@ -72,7 +76,7 @@ Cart CartIn(const Request& request) {
 }
 
 Async<int64_t> CountHeldByOthers(Transaction& txn, std::string user, std::string item_id) {
-  const auto holds = co_await txn.List<int64_t>(kHolds + item_id + "/", kAllRows, kOrThrow);
+  const auto holds = co_await txn.List<int64_t>(kHolds + item_id + "/", kOrThrow);
   int64_t held = 0;
   for (const auto& [holder, count] : holds) held += holder == user ? 0 : count;
   co_return held;
@@ -82,7 +86,7 @@ Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
   const auto stored = co_await txn.Get<Cart>(kCarts + user, kOrThrow);
   const Cart old = stored.value_or(Cart());
   for (const auto& [item_id, count] : old) txn.Delete(kHolds + item_id + "/" + user);
-  const client::Expiry expiry{.ttl = std::chrono::seconds(FLAGS_cart_seconds)};
+  const keel::Expiry expiry{.ttl = std::chrono::seconds(FLAGS_cart_seconds)};
   for (const auto& [item_id, count] : cart) txn.Put(kHolds + item_id + "/" + user, count, expiry);
   cart.empty() ? txn.Delete(kCarts + user) : txn.Put(kCarts + user, cart, expiry);
   co_return old;

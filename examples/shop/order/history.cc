@@ -16,20 +16,20 @@ constexpr Duration kStatusWait = 5s;
 // Waiting requests must leave room for those that buy something.
 constexpr int kWaitingRequestsMax = 500;
 
-client::Kv OrdersIn(const client::Client* shard, Duration timeout) {
-  return client::Kv(shard, {.prefix = "orders/", .timeout = timeout});
+keel::Kv OrdersIn(const keel::Client* shard, Duration timeout) {
+  return shard->WithPrefix("orders/").WithTimeout(timeout);
 }
 
 // Returns when the key may have changed after the revision, or after the timeout.
-Async<> AwaitChange(const client::Client* shard, std::string key, keel::Revision after,
+Async<> AwaitChange(const keel::Client* shard, std::string key, keel::Revision after,
                     Duration timeout) {
   const auto timer = std::make_shared<boost::asio::steady_timer>(EventLoop(), timeout);
   const auto wake = [weak = std::weak_ptr(timer)] {
     if (const auto waiting = weak.lock()) waiting->cancel();
   };
-  const client::Watcher watcher(shard, {.range = client::KeyRange::One(key), .start = after.Next()},
-                                {.prefix = "orders/"},
-                                [wake](const auto&) { boost::asio::post(EventLoop(), wake); });
+  const keel::Watcher watcher(shard->WithPrefix("orders/"),
+                              {.range = keel::KeyRange::One(key), .start = after.Next()},
+                              [wake](const auto&) { boost::asio::post(EventLoop(), wake); });
   boost::system::error_code cancelled;
   co_await timer->async_wait(boost::asio::redirect_error(use_awaitable, cancelled));
 }
@@ -37,7 +37,7 @@ Async<> AwaitChange(const client::Client* shard, std::string key, keel::Revision
 }  // namespace
 
 Async<Json> ListOrders(const Request& request, Transaction& txn) {
-  const client::Client* const cluster = co_await FindShard(txn, request.user.sub);
+  const keel::Client* const cluster = co_await FindShard(txn, request.user.sub);
   Transaction shard(OrdersIn(cluster, request.context.TimeLeft()));
   co_return co_await ListNewestFirst(request, shard, request.user.sub + "/");
 }
@@ -48,7 +48,7 @@ Async<Json> GetOrder(const Request& request, Transaction& txn) {
   const auto seen = keel::ParseNumber<int64_t>(request.Parameter("seen"));
   const auto until = std::chrono::steady_clock::now() + kStatusWait;
   const Duration read_timeout = request.context.TimeLeft();
-  const client::Client* const cluster = co_await FindShard(txn, request.user.sub);
+  const keel::Client* const cluster = co_await FindShard(txn, request.user.sub);
   while (true) {
     Transaction shard(OrdersIn(cluster, read_timeout));
     const auto order = co_await shard.Get<Order>(key, kOrThrow);
@@ -78,7 +78,7 @@ Async<Order> StoreOrder(RequestContext context, Order change) {
     shard.Put(key, order);
   };
   Transaction home(Home(context));
-  const client::Client* const cluster = co_await FindShard(home, change.user);
+  const keel::Client* const cluster = co_await FindShard(home, change.user);
   co_await RunTransaction(OrdersIn(cluster, context.TimeLeft()), store);
   co_return order;
 }

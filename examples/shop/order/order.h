@@ -58,7 +58,8 @@ struct Shard {
 KEEL_JSON(Shard, endpoints)
 
 inline const Table<Item> kItems("order/items");
-inline const Table<Order> kRequests("order/requests", {client::UniqueIndexOn("user", "request")});
+inline const Table<Order> kRequests("order/requests",
+                                    {keel::UniqueIndexOn(&Order::user, &Order::request)});
 inline const std::string kCarts = "order/carts/";
 inline const std::string kSold = "order/sold/";
 inline const std::string kHolds = "order/holds/";
@@ -82,7 +83,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn);
 // Gives the user a shard, unless they have one.
 Async<> AssignShard(Transaction& txn, std::string user);
 // The client lives as long as the process.
-Async<const client::Client*> FindShard(Transaction& home, std::string user);
+Async<const keel::Client*> FindShard(Transaction& home, std::string user);
 
 // ---- history.cc ----
 Async<Json> ListOrders(const Request& request, Transaction& txn);

@@ -14,10 +14,10 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   order.items = CartIn(request);
 
   // A repeated request gets the order that the first one has placed.
-  const client::QueryOptions same{.equal = {{"user", order.user}, {"request", order.request}}};
+  const auto same = keel::Where(&Order::user, order.user).Where(&Order::request, order.request);
   const auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
   if (!earlier.rows.empty()) {
-    Order first = ValueOrThrow(earlier.rows.front().value);
+    Order first = OrThrow(earlier.rows.front().value);
     if (first.items != order.items) {
       throw Error(422, "key_reused",
                   "this Idempotency-Key belongs to another order: use a new one");
@@ -42,24 +42,24 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
     throw Error(409, "price_changed", "the order costs " + std::to_string(order.cents) + " cents");
   }
   co_await AssignShard(txn, order.user);
-  const client::Reference row = kRequests.Insert(txn, order, {.ttl = 24h});
+  const keel::Reference row = kRequests.Insert(txn, order, {.ttl = 24h});
   kInvoices.InsertWithId(txn, order.id,
                          {.order = order.id, .user = order.user, .cents = order.cents});
-  Push(request.context, txn, kOrderQueue, order, {.references = {{"number", row}}});
+  Push(request.context, txn, kOrderQueue, order, {}, {{"number", row}});
   Push(request.context, txn, kPaymentQueue, {{"expire", order.id}},
        {.delay = std::chrono::seconds(FLAGS_pay_seconds)});
 
   // One Keel transaction writes all of the above, or nothing.
   const keel::Status committed = co_await txn.Commit(use_awaitable);
-  if (client::IsOutOfBounds(committed)) throw Error(409, "sold_out", "too few items are left");
-  ValueOrThrow(committed);
+  if (keel::IsOutOfBounds(committed)) throw Error(409, "sold_out", "too few items are left");
+  OrThrow(committed);
   order.number = row.number();
   ++Metric("shop_orders_total");
 
   // The user's shard may be another cluster. If this write fails, the task in the queue makes it.
   try {
     co_await StoreOrder(request.context, order);
-  } catch (const Error& error) {
+  } catch (const std::runtime_error& error) {
     Log("postponed", {{"request_id", request.context.request_id}, {"error", error.what()}});
   }
   co_return order;

@@ -21,16 +21,16 @@ Async<> AssignShard(Transaction& txn, std::string user) {
   txn.Put(key, newest.value_or(Shard()));
 }
 
-Async<const client::Client*> FindShard(Transaction& home, std::string user) {
+Async<const keel::Client*> FindShard(Transaction& home, std::string user) {
   const std::string key = kShardOfUser + user;
   const auto shard = co_await home.Get<Shard>(key, kOrThrow);
-  if (!shard || shard->endpoints.empty()) co_return Keel();
-  static std::map<std::vector<std::string>, std::unique_ptr<client::Client>> clients;
-  std::unique_ptr<client::Client>& known = clients[shard->endpoints];
+  if (!shard || shard->endpoints.empty()) co_return &Keel();
+  static std::map<std::vector<std::string>, std::unique_ptr<keel::Client>> clients;
+  std::unique_ptr<keel::Client>& known = clients[shard->endpoints];
   if (known == nullptr) {
-    client::Options options = KeelOptions();
+    keel::Options options = KeelOptions();
     options.endpoints = shard->endpoints;
-    known = std::make_unique<client::Client>(std::move(options));
+    known = std::make_unique<keel::Client>(std::move(options));
   }
   co_return known.get();
 }

@@ -30,9 +30,9 @@ void SetStatus(const RequestContext& context, Transaction& txn, Invoice* invoice
   invoice->status = std::move(status);
   ++invoice->sequence;
   kInvoices.Update(txn, invoice->order,
-                   {.set = {{"status", invoice->status},
-                            {"sequence", invoice->sequence},
-                            {"transfer", invoice->transfer}}});
+                   keel::Set(&Invoice::status, invoice->status)
+                       .Set(&Invoice::sequence, invoice->sequence)
+                       .Set(&Invoice::transfer, invoice->transfer));
   Push(context, txn, kOrderQueue,
        {{"id", invoice->order},
         {"user", invoice->user},

@@ -40,7 +40,7 @@ struct Account {
 KEEL_JSON(Account, password_hash, role)
 
 const Table<Account> kAccounts("user/accounts");
-const Table<Json> kMails("user/mails", {client::IndexOn("user")});
+const Table<Json> kMails("user/mails", {keel::IndexOn("user")});
 
 std::string NewSalt() {
   char salt[CRYPT_GENSALT_OUTPUT_SIZE];
@@ -65,7 +65,7 @@ Async<std::string> HashPassword(std::string password, std::string salt) {
 
 // Throws unless the password is right. After too many failures, even the right one is refused.
 Async<> CheckPassword(Transaction& txn, std::string name, std::string password, std::string hash) {
-  const auto failures = co_await txn.List(kFailures + name + "/", kAllRows, kOrThrow);
+  const auto failures = co_await txn.List(kFailures + name + "/", kOrThrow);
   if (failures.size() >= kFailuresMax) {
     throw Error(429, "too_many_logins", "too many wrong passwords: wait five minutes");
   }
@@ -148,7 +148,7 @@ Async<Json> SetRole(const Request& request, Transaction& txn) {
   if (role != "customer" && role != "clerk") {
     throw Error(400, "bad_request", "'role' must be customer or clerk");
   }
-  kAccounts.Update(txn, request.id, {.set = {{"role", role}}});
+  kAccounts.Update(txn, request.id, keel::Set(&Account::role, role));
   co_return Json::object();
 }
 
@@ -159,7 +159,7 @@ Async<Json> RotateKey(const Request& /*request*/, Transaction& txn) {
 }
 
 Async<Json> ListMails(const Request& request, Transaction& txn) {
-  const client::QueryOptions page = request.PageWhere({{"user", request.user.sub}});
+  const auto page = request.PageOf(keel::Where("user", request.user.sub));
   co_return ToPage(co_await kMails.Query(txn, page, use_awaitable));
 }
 

@@ -19,14 +19,14 @@
 #include "keel/live_config.h"
 #include "tests/system/sdk/live_options.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 using RawConfig = LiveConfig<ConfigValues>;
 
 TEST(LiveConfig, ExceptionsDoNotEndTheLoop) {
   const Client client(LiveOptions());
-  const Kv kv(&client);
+  const Kv kv = client;
   ASSERT_TRUE(kv.Put("throwing/n", "first").ok());
   ConfigOptions<ConfigValues> options;
   options.check = [](const ConfigValues& values) {
@@ -34,7 +34,7 @@ TEST(LiveConfig, ExceptionsDoNotEndTheLoop) {
     return Status();
   };
   options.on_change = [](const Config<ConfigValues>& /*config*/) { throw 1; };
-  const RawConfig config = RawConfig::Load(&client, "throwing/", options).value();
+  const RawConfig config = RawConfig::Load(client, "throwing/", options).value();
   ASSERT_TRUE(kv.Put("throwing/n", "bad").ok());
   while (!config.rejected()) std::this_thread::sleep_for(Milliseconds(5));
   EXPECT_EQ(config.rejected().value().reason, "the check has thrown an exception: no good");
@@ -64,7 +64,7 @@ void DestroyInCallback(const std::string& key, const Create& create) {
   });
   created.set_value();
   const Client writer(LiveOptions());
-  ASSERT_TRUE(Kv(&writer).Put(key, ServiceInstance{.address = "a:1"}.Encode()).ok());
+  ASSERT_TRUE(writer.Put(key, ServiceInstance{.address = "a:1"}.Encode()).ok());
   destroyed.get_future().wait();
   client.reset();
   closed.set_value();
@@ -73,7 +73,7 @@ void DestroyInCallback(const std::string& key, const Create& create) {
 
 TEST(LiveConfig, ACallbackMayDestroyItsConfig) {
   DestroyInCallback<RawConfig>("destroyed/n", [](const Client* client, auto callback) {
-    return RawConfig::Load(client, "destroyed/",
+    return RawConfig::Load(*client, "destroyed/",
                            {.on_change = std::move(callback), .allow_empty = true})
         .value();
   });
@@ -81,7 +81,7 @@ TEST(LiveConfig, ACallbackMayDestroyItsConfig) {
 
 TEST(Resolver, ACallbackMayDestroyItsResolver) {
   DestroyInCallback<Resolver>("services/destroyed/a:1", [](const Client* client, auto callback) {
-    return Resolver::Resolve(client, "destroyed",
+    return Resolver::Resolve(*client, "destroyed",
                              {.on_change = std::move(callback), .start_timeout = Seconds(600)})
         .value();
   });
@@ -101,13 +101,13 @@ TEST(Resolver, ParsesOnItsOwnThread) {
   const Client writer(LiveOptions());
   const auto on_change = [&](const auto& /*list*/) { resolver_cpu.set_value(CpuTimeOfThread()); };
   const Resolver resolver =
-      Resolver::Resolve(&client, "costly", {.on_change = on_change, .start_timeout = Seconds(600)})
+      Resolver::Resolve(client, "costly", {.on_change = on_change, .start_timeout = Seconds(600)})
           .value();
-  ASSERT_TRUE(Kv(&writer).Put("services/costly/garbage", std::string(1'000'000, '[')).ok());
-  ASSERT_TRUE(Kv(&writer).Put("services/costly/a:1", R"({"Addr": "a:1"})").ok());
+  ASSERT_TRUE(writer.Put("services/costly/garbage", std::string(1'000'000, '[')).ok());
+  ASSERT_TRUE(writer.Put("services/costly/a:1", R"({"Addr": "a:1"})").ok());
   const std::chrono::nanoseconds parsing = resolver_cpu.get_future().get();
-  (void)Kv(&client).StartGet({.range = KeyRange::One("a")},
-                             [&](const auto& /*reply*/) { io_cpu.set_value(CpuTimeOfThread()); });
+  (void)client.StartGet({KeyRange::One("a")},
+                        [&](const auto& /*reply*/) { io_cpu.set_value(CpuTimeOfThread()); });
   EXPECT_LT(io_cpu.get_future().get().count(), parsing.count());
 }
 
@@ -115,7 +115,7 @@ TEST(Resolver, ParsesOnItsOwnThread) {
 TEST(LiveConfig, FiltersChangesOnTheThreadThatWaits) {
   const Client client(LiveOptions());
   Waiter waiter;
-  Snapshot snapshot(&client, &waiter, {});
+  Snapshot snapshot(client, &waiter);
   ASSERT_TRUE(snapshot.Get("filtered").ok());
   std::atomic<int> calls = 0;
   snapshot.FilterChanges("filtered", [&, id = std::this_thread::get_id()](const std::string& text) {
@@ -123,12 +123,12 @@ TEST(LiveConfig, FiltersChangesOnTheThreadThatWaits) {
     ++calls;
     return text == "matters";
   });
-  ASSERT_TRUE(Kv(&client).Put("filtered", "other").ok());
+  ASSERT_TRUE(client.Put("filtered", "other").ok());
   while (calls == 0) ASSERT_FALSE(snapshot.WaitForChange(Waiter::Clock::now() + Milliseconds(5)));
-  ASSERT_TRUE(Kv(&client).Put("filtered", "matters").ok());
+  ASSERT_TRUE(client.Put("filtered", "matters").ok());
   EXPECT_TRUE(snapshot.WaitForChange(Waiter::Clock::now() + Seconds(600)));
   EXPECT_TRUE(snapshot.WaitForChange(Waiter::Clock::now())) << "the change is remembered";
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

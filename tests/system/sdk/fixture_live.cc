@@ -5,12 +5,12 @@
 #include "keel/kv.h"
 #include "keel/testing.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 TEST_F(SandboxTest, AWriteSurvivesEachFaultOfTheLeader) {
   ASSERT_EQ(endpoints().size(), 3U);
-  Kv kv(client({.timeout = std::chrono::minutes(2)}));
+  const Kv kv = Connect({.timeout = std::chrono::minutes(2)});
   const auto write_during = [&](const std::function<void()>& fault) {
     const std::string leader = RunCommand("leader");
     fault();
@@ -26,9 +26,9 @@ TEST_F(SandboxTest, AWriteSurvivesEachFaultOfTheLeader) {
 TEST_F(SandboxTest, AWriteSurvivesASlowDisk) {
   SlowDisk("10ms n1");
   EXPECT_NE(RunCommand("status").find("Each sync of n1 is delayed by 10 ms"), std::string::npos);
-  Kv kv(client({.timeout = std::chrono::minutes(2)}));
+  const Kv kv = Connect({.timeout = std::chrono::minutes(2)});
   EXPECT_TRUE(kv.Put("order/1", "paid").ok());
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -8,7 +8,7 @@
 
 #include "keel/options.h"
 
-namespace keel::client {
+namespace keel {
 
 inline Options LiveOptions() {
   Options options{.timeout = std::chrono::minutes(10), .first_contact_timeout = Milliseconds(0)};
@@ -18,4 +18,4 @@ inline Options LiveOptions() {
   return options;
 }
 
-}  // namespace keel::client
+}  // namespace keel

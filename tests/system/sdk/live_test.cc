@@ -24,7 +24,7 @@
 #include "keel/keel.h"
 #include "tests/system/sdk/live_options.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 using boost::asio::use_awaitable;
@@ -39,7 +39,7 @@ class Live : public testing::Test {
   Live()
       : prefix_(std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/") {}
 
-  [[nodiscard]] Kv MakeKv() const { return Kv(&client_, {.prefix = prefix_}); }
+  [[nodiscard]] Kv MakeKv() const { return client_.WithPrefix(prefix_); }
 
   const std::string prefix_;
   Client client_{LiveOptions()};
@@ -57,7 +57,7 @@ TEST_F(Live, PutsGetsAndDeletesKeys) {
   EXPECT_EQ((*found)->value, "1");
   EXPECT_EQ((*found)->version, 1U);
 
-  const Result<PutResult> again = kv.Put({.key = "a", .value = "2", .previous = true});
+  const Result<PutResult> again = kv.Put("a", "2", {.previous = true});
   ASSERT_TRUE(again.ok()) << again.status();
   ASSERT_TRUE(again->previous.has_value());
   EXPECT_EQ(again->previous->key, "a");
@@ -75,9 +75,9 @@ TEST_F(Live, AWriteWithATooLargeReplyIsReportedAsUnknown) {
   Options options = LiveOptions();
   options.message_bytes_max = 10'000;
   const Client client(std::move(options));
-  const Kv kv(&client, {.prefix = prefix_});
+  const Kv kv = client.WithPrefix(prefix_);
   ASSERT_TRUE(kv.Put("a", std::string(20'000, 'x')).ok());
-  const Status status = kv.Put({.key = "a", .value = "new", .previous = true}).status();
+  const Status status = kv.Put("a", "new", {.previous = true}).status();
   EXPECT_EQ(status.code(), Code::kResourceExhausted);
   EXPECT_TRUE(IsOutcomeUnknown(status)) << status;
   const Result<std::optional<KeyValue>> found = kv.Get("a");
@@ -89,11 +89,11 @@ TEST_F(Live, ListReadsAllPagesAtOneRevision) {
   const Kv kv = MakeKv();
   Pipeline pipeline(kv, {.in_flight_max = 64});
   for (int i = 0; i < 250; ++i) {
-    ASSERT_TRUE(pipeline.Put({.key = "k" + std::to_string(1000 + i), .value = "v"}));
+    ASSERT_TRUE(pipeline.Put("k" + std::to_string(1000 + i), "v"));
   }
   ASSERT_TRUE(pipeline.Flush().ok());
   EXPECT_EQ(pipeline.done(), 250U);
-  Pages pages = kv.List({.range = KeyRange::All(), .with_count = true}, 100);
+  Pages pages = kv.List({KeyRange::All(), {.with_count = true}}, 100);
   int seen = 0;
   for (const KeyValue& each : pages) {
     EXPECT_EQ(each.key, "k" + std::to_string(1000 + seen));
@@ -107,7 +107,7 @@ TEST_F(Live, ListReadsAllPagesAtOneRevision) {
   EXPECT_EQ(seen, 250);
   EXPECT_EQ(pages.count(), 250U);
   int limited = 0;
-  Pages some = kv.List({.range = KeyRange::Prefix("k1"), .limit = 130}, 50);
+  Pages some = kv.List({KeyRange::Prefix("k1"), {.limit = 130}}, 50);
   for (const KeyValue& each : some) limited += each.key.empty() ? 0 : 1;
   EXPECT_EQ(limited, 130);
 }
@@ -116,7 +116,7 @@ TEST_F(Live, ListGoesPastAKeyThatIsThePrefixOfTheView) {
   const Kv kv = MakeKv();
   for (const char* const key : {"", "a", "b"}) ASSERT_TRUE(kv.Put(key, "v").ok());
   std::vector<std::string> keys;
-  for (const KeyValue& each : kv.List({.range = KeyRange::All(), .limit = 5}, 1)) {
+  for (const KeyValue& each : kv.List({KeyRange::All(), {.limit = 5}}, 1)) {
     keys.push_back(each.key);
   }
   EXPECT_EQ(keys, (std::vector<std::string>{"", "a", "b"}));
@@ -128,10 +128,9 @@ TEST_F(Live, TransactionsCanCompareAndBeNested) {
   Result<TxnResult> result =
       kv.Commit(Txn()
                     .If(ValueOf("stock") == "7", Missing("order"))
-                    .Then(PutRequest{.key = "stock", .value = "6"},
-                          PutRequest{.key = "order", .value = "mine"},
-                          Txn().If(Exists("stock")).Then(GetRequest{.range = KeyRange::All()}))
-                    .Else(GetRequest{.range = KeyRange::One("stock")}));
+                    .Then(PutRequest("stock", "6"), PutRequest("order", "mine"),
+                          Txn().If(Exists("stock")).Then(GetRequest(KeyRange::All())))
+                    .Else(GetRequest(KeyRange::One("stock"))));
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_TRUE(result->succeeded);
   ASSERT_EQ(result->answers.size(), 3U);
@@ -143,34 +142,16 @@ TEST_F(Live, TransactionsCanCompareAndBeNested) {
 
   result = kv.Commit(Txn()
                          .If(Missing("order"))
-                         .Then(DeleteRequest{.range = KeyRange::One("stock")})
-                         .Else(GetRequest{.range = KeyRange::One("order")}));
+                         .Then(DeleteRequest(KeyRange::One("stock")))
+                         .Else(GetRequest(KeyRange::One("order"))));
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_FALSE(result->succeeded);
   EXPECT_EQ(result->Get(0).kvs[0].value, "mine");
 }
 
-TEST_F(Live, ConcurrentTypedUpdatesAreNotLost) {
-  const TypedKv<int> numbers(MakeKv());
-  const auto add_ten = [&] {
-    for (int i = 0; i < 10; ++i) {
-      const auto result = numbers.Update(
-          "n", [](std::optional<int> now) -> Result<int> { return now.value_or(0) + 1; });
-      ASSERT_TRUE(result.ok()) << result.status();
-    }
-  };
-  std::thread other(add_ten);
-  add_ten();
-  other.join();
-  const auto total = numbers.Get("n");
-  ASSERT_TRUE(total.ok()) << total.status();
-  EXPECT_EQ((*total)->value, 20);
-  EXPECT_EQ((*total)->version, 20U);
-}
-
 TEST_F(Live, AWatchReceivesEveryChangeInOrder) {
   const Kv kv = MakeKv();
-  Watcher watcher(&client_, {.range = KeyRange::All(), .previous = true}, {.prefix = prefix_});
+  Watcher watcher(client_.WithPrefix(prefix_), {.range = KeyRange::All(), .previous = true});
   ASSERT_TRUE(watcher.WaitUntilCreated(std::chrono::minutes(10)).ok());
   ASSERT_TRUE(kv.Put("a", "1").ok());
   ASSERT_TRUE(kv.Put("a", "2").ok());
@@ -203,8 +184,7 @@ TEST_F(Live, AWatchFromACompactedRevisionFails) {
   Status failure;
   Revision compacted;
   while (failure.ok()) {
-    Watcher watcher(&client_, {.range = KeyRange::All(), .start = Revision(1)},
-                    {.prefix = prefix_});
+    Watcher watcher(client_.WithPrefix(prefix_), {.range = KeyRange::All(), .start = Revision(1)});
     failure = watcher.Next().status();
     compacted = watcher.compact_revision();
   }
@@ -214,14 +194,14 @@ TEST_F(Live, AWatchFromACompactedRevisionFails) {
 
 TEST_F(Live, DestroyingALeaseDeletesItsKeys) {
   const Kv kv = MakeKv();
-  const Leases leases(&client_);
+  const Leases leases(client_);
   {
-    Result<Lease> lease = Lease::Grant(&client_, {.ttl = kLongTtl});
+    Result<Lease> lease = Lease::Grant(client_, {.ttl = kLongTtl});
     ASSERT_TRUE(lease.ok()) << lease.status();
     EXPECT_TRUE(lease->alive());
-    ASSERT_TRUE(kv.Put({.key = "mine", .value = "1", .lease = lease->id()}).ok());
+    ASSERT_TRUE(kv.Put("mine", "1", {.lease = lease->id()}).ok());
     const Result<TimeToLiveResult> left =
-        Leases(&client_, {.prefix = prefix_}).TimeToLive({.id = lease->id(), .keys = true});
+        Leases(client_.WithPrefix(prefix_)).TimeToLive({.id = lease->id(), .keys = true});
     ASSERT_TRUE(left.ok()) << left.status();
     EXPECT_EQ(left->keys, std::vector<std::string>{"mine"});
     const Result<RenewResult> renewed = leases.Renew({.id = lease->id()});
@@ -240,11 +220,11 @@ TEST_F(Live, DestroyingALeaseDeletesItsKeys) {
 
 TEST_F(Live, ALeaseThatIsRevokedElsewhereIsLost) {
   std::promise<Status> lost;
-  Result<Lease> lease = Lease::Grant(
-      &client_, {.ttl = seconds(3), .on_lost = [&](const Status& why) { lost.set_value(why); }});
+  Result<Lease> lease = Lease::Grant(client_, {.ttl = seconds(3)});
   ASSERT_TRUE(lease.ok()) << lease.status();
+  lease->OnLost([&](const Status& why) { lost.set_value(why); });
   // If the machine paused, the lease may have expired already.
-  const Status revoked = Leases(&client_).Revoke({.id = lease->id()}).status();
+  const Status revoked = Leases(client_).Revoke({.id = lease->id()}).status();
   ASSERT_TRUE(revoked.ok() || revoked.code() == Code::kNotFound) << revoked;
   EXPECT_EQ(lost.get_future().get().code(), Code::kNotFound);
   EXPECT_FALSE(lease->alive());
@@ -252,69 +232,68 @@ TEST_F(Live, ALeaseThatIsRevokedElsewhereIsLost) {
 }
 
 TEST_F(Live, ALockHasOneHolder) {
-  const Lock::Options options{.ttl = kLongTtl, .view = {.prefix = prefix_}};
-  Result<Lock> first = Lock::Acquire(&client_, "door", options);
+  const AcquireOptions options{.ttl = kLongTtl};
+  Result<Lock> first = Lock::Acquire(MakeKv(), "door", options);
   ASSERT_TRUE(first.ok()) << first.status();
-  Lock::Options hasty = options;
+  AcquireOptions hasty = options;
   hasty.timeout = Milliseconds(300);
-  EXPECT_EQ(Lock::Acquire(&client_, "door", hasty).status().code(), Code::kDeadlineExceeded);
+  EXPECT_EQ(Lock::Acquire(MakeKv(), "door", hasty).status().code(), Code::kDeadlineExceeded);
   const Kv kv = MakeKv();
   const Result<TxnResult> guarded =
-      kv.Commit(Txn().If(first->Held()).Then(PutRequest{.key = "guarded", .value = "by the lock"}));
+      kv.Commit(Txn().If(first->Held()).Then(PutRequest("guarded", "by the lock")));
   ASSERT_TRUE(guarded.ok()) << guarded.status();
   EXPECT_TRUE(guarded->succeeded);
   std::future<bool> second =
-      std::async(std::launch::async, [&] { return Lock::Acquire(&client_, "door", options).ok(); });
+      std::async(std::launch::async, [&] { return Lock::Acquire(MakeKv(), "door", options).ok(); });
   EXPECT_EQ(second.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
   const Compare held = first->Held();
   ASSERT_TRUE(first->Unlock().ok());
   EXPECT_TRUE(second.get());
   const Result<TxnResult> late =
-      kv.Commit(Txn().If(held).Then(PutRequest{.key = "guarded", .value = "without the lock"}));
+      kv.Commit(Txn().If(held).Then(PutRequest("guarded", "without the lock")));
   ASSERT_TRUE(late.ok()) << late.status();
   EXPECT_FALSE(late->succeeded);
 }
 
 TEST_F(Live, TheCheckOfAReleasedLockStaysFalseIfItsLeaseQueuesAgain) {
-  const Result<Lease> lease = Lease::Grant(&client_, {.ttl = kLongTtl});
+  const Result<Lease> lease = Lease::Grant(client_, {.ttl = kLongTtl});
   ASSERT_TRUE(lease.ok()) << lease.status();
-  const Lock::Options options{.lease = lease->id(), .view = {.prefix = prefix_}};
-  const Compare released = Lock::Acquire(&client_, "door", options).value().Held();
-  const Result<Lock> again = Lock::Acquire(&client_, "door", options);
+  const AcquireOptions options{.lease = lease->id()};
+  const Compare released = Lock::Acquire(MakeKv(), "door", options).value().Held();
+  const Result<Lock> again = Lock::Acquire(MakeKv(), "door", options);
   EXPECT_TRUE(MakeKv().Commit(Txn().If(again.value().Held())).value().succeeded);
   EXPECT_FALSE(MakeKv().Commit(Txn().If(released)).value().succeeded);
 }
 
 TEST_F(Live, RequestsUnderOneLeaseNeitherShareALockNorReleaseEachOther) {
-  const Result<Lease> lease = Lease::Grant(&client_, {.ttl = kLongTtl});
+  const Result<Lease> lease = Lease::Grant(client_, {.ttl = kLongTtl});
   ASSERT_TRUE(lease.ok()) << lease.status();
-  Lock::Options options{.lease = lease->id(), .view = {.prefix = prefix_}};
+  AcquireOptions options{.lease = lease->id()};
   std::promise<Status> lost;
-  options.on_lost = [&](const Status& why) { lost.set_value(why); };
-  Lock first = Lock::Acquire(&client_, "door", options).value();
-  options.on_lost = nullptr;
+  Lock first = Lock::Acquire(MakeKv(), "door", options).value();
+  first.OnLost([&](const Status& why) { lost.set_value(why); });
   options.timeout = Milliseconds(1);
-  ASSERT_EQ(Lock::Acquire(&client_, "door", options).status().code(), Code::kDeadlineExceeded);
+  ASSERT_EQ(Lock::Acquire(MakeKv(), "door", options).status().code(), Code::kDeadlineExceeded);
   ASSERT_EQ(MakeKv().Delete(first.key()).value().deleted, 1U);
   EXPECT_EQ(lost.get_future().get().code(), Code::kNotFound);
   EXPECT_FALSE(first.alive());
-  const Result<Lock> second = Lock::Acquire(&client_, "door", options);
+  const Result<Lock> second = Lock::Acquire(MakeKv(), "door", options);
   EXPECT_TRUE(first.Unlock().ok());
   EXPECT_TRUE(MakeKv().Commit(Txn().If(second.value().Held())).value().succeeded);
 }
 
 TEST_F(Live, ElectionsHaveOneLeader) {
-  const Elections elections(&client_, {.prefix = prefix_});
-  const Result<std::optional<KeyValue>> no_leader = elections.Leader({.name = "primary"});
+  const Elections elections(client_.WithPrefix(prefix_));
+  const Result<std::optional<KeyValue>> no_leader = elections.Leader("primary");
   ASSERT_TRUE(no_leader.ok()) << no_leader.status();
   EXPECT_FALSE(no_leader->has_value());
-  const Election::Options options{.ttl = kLongTtl, .view = {.prefix = prefix_}};
-  Result<Election> first = Election::Campaign(&client_, "primary", "alice", options);
+  const AcquireOptions options{.ttl = kLongTtl};
+  Result<Election> first = Election::Campaign(MakeKv(), "primary", "alice", options);
   ASSERT_TRUE(first.ok()) << first.status();
   ASSERT_TRUE(first->Proclaim("alice again").ok());
   // The future keeps the election, because an observer can miss a leader that resigns at once.
   std::future<Result<Election>> second = std::async(
-      std::launch::async, [&] { return Election::Campaign(&client_, "primary", "bob", options); });
+      std::launch::async, [&] { return Election::Campaign(MakeKv(), "primary", "bob", options); });
   std::vector<std::string> seen;
   std::promise<void> is_observed;
   std::thread resigns([&] {
@@ -334,11 +313,11 @@ TEST_F(Live, ElectionsHaveOneLeader) {
 }
 
 TEST_F(Live, EveryMemberReportsItsStatus) {
-  const Result<MembersResult> members = Cluster(&client_).List({});
+  const Result<MembersResult> members = Cluster(client_).List({});
   ASSERT_TRUE(members.ok()) << members.status();
   EXPECT_GE(members->members.size(), 1U);
   for (const Member& member : members->members) {
-    const Maintenance there(&client_, {.target = Target::At(member.client_urls.at(0))});
+    const Maintenance there(client_.WithTarget(Target::At(member.client_urls.at(0))));
     EXPECT_TRUE(there.HashKv({}).ok());
     EXPECT_TRUE(there.Defragment({}).ok());
     EXPECT_TRUE(there.Alarms({}).ok());
@@ -348,7 +327,7 @@ TEST_F(Live, EveryMemberReportsItsStatus) {
   while (leaders.size() != 1 || leaders.contains(0)) {
     leaders.clear();
     for (const Member& member : members->members) {
-      const Maintenance there(&client_, {.target = Target::At(member.client_urls.at(0))});
+      const Maintenance there(client_.WithTarget(Target::At(member.client_urls.at(0))));
       const Result<MemberStatus> status = there.Status({});
       ASSERT_TRUE(status.ok()) << status.status();
       EXPECT_EQ(status->header.member, member.id);
@@ -357,7 +336,7 @@ TEST_F(Live, EveryMemberReportsItsStatus) {
     Pause();
   }
   uint64_t bytes = 0;
-  const Status snapshot = Maintenance(&client_).Snapshot([&](const SnapshotPiece& piece) {
+  const Status snapshot = Maintenance(client_).Snapshot([&](const SnapshotPiece& piece) {
     bytes += piece.blob.size();
     return Status();
   });
@@ -370,7 +349,7 @@ TEST_F(Live, FindsAllMembersFromOneEndpoint) {
   const size_t all = options.endpoints.size();
   options.endpoints.resize(1);
   const Client client(options);
-  const Kv kv(&client, {.prefix = prefix_});
+  const Kv kv = client.WithPrefix(prefix_);
   size_t known = 0;
   size_t leading = 0;
   while (known < all || leading == 0) {
@@ -391,7 +370,7 @@ TEST_F(Live, EveryReadModeReturnsTheWrittenValue) {
   ASSERT_TRUE(MakeKv().Put("a", "1").ok());
   for (const ReadMode mode :
        {ReadMode::kLinearizable, ReadMode::kSerializable, ReadMode::kNearest}) {
-    const Kv kv(&client_, {.prefix = prefix_, .read = mode});
+    const Kv kv = client_.WithPrefix(prefix_).WithReadMode(mode);
     // A serializable read may not show the write yet.
     Result<std::optional<KeyValue>> found = kv.Get("a");
     while (found.ok() && !found->has_value()) {
@@ -405,11 +384,10 @@ TEST_F(Live, EveryReadModeReturnsTheWrittenValue) {
 
 TEST_F(Live, ReturnsResultsThroughFuturesAndCallbacks) {
   const Kv kv = MakeKv();
-  std::future<Result<PutResult>> future =
-      kv.Put({.key = "a", .value = "1"}, boost::asio::use_future);
+  std::future<Result<PutResult>> future = kv.Put("a", "1", boost::asio::use_future);
   EXPECT_TRUE(future.get().ok());
   std::promise<Result<GetResult>> promise;
-  kv.Get({.range = KeyRange::One("a")},
+  kv.Get(KeyRange::One("a"),
          [&](Result<GetResult> answer) { promise.set_value(std::move(answer)); });
   EXPECT_EQ(promise.get_future().get()->kvs.size(), 1U);
 }
@@ -441,7 +419,7 @@ boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher, boost::asio::io_
 }
 
 TEST_F(Live, AWaitForEventsCanBeCancelled) {
-  Watcher watcher(&client_, {.range = KeyRange::All()}, {.prefix = prefix_});
+  Watcher watcher(client_.WithPrefix(prefix_), {.range = KeyRange::All()});
   boost::asio::io_context context;
   auto ended = co_spawn(context, WatchOrTimeOut(&watcher, &context), boost::asio::use_future);
   context.run();
@@ -469,7 +447,7 @@ TEST_F(Live, AClientWithoutAThreadWorksInsideRun) {
   options.own_thread = false;
   Client client(options);
   bool is_done = false;
-  Kv(&client, {.prefix = prefix_}).Put("a", "1", [&](const Result<PutResult>& put) {
+  client.WithPrefix(prefix_).Put("a", "1", [&](const Result<PutResult>& put) {
     is_done = put.ok();
     client.Stop();
   });
@@ -479,4 +457,4 @@ TEST_F(Live, AClientWithoutAThreadWorksInsideRun) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -10,7 +10,7 @@
 
 #include "keel/client.h"
 
-namespace keel::client {
+namespace keel {
 
 struct LoadOptions {
   std::vector<std::string> endpoints;
@@ -38,4 +38,4 @@ struct LoadOptions {
 // Four clients increment a number, protected only by a lock. No increment may be lost.
 [[nodiscard]] bool LoadLocks(const LoadOptions& options);
 
-}  // namespace keel::client
+}  // namespace keel

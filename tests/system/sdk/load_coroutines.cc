@@ -16,7 +16,7 @@
 #include "keel/kv.h"
 #include "tests/system/sdk/load.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -64,8 +64,8 @@ boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance,
   uint64_t acknowledged = 0;
   while (allowance->IsLeft()) {
     const Clock::time_point began = Clock::now();
-    PutRequest request{.key = key, .value = std::to_string(acknowledged + 1), .previous = true};
-    const Result<PutResult> put = co_await kv.Put(std::move(request), use_awaitable);
+    const Result<PutResult> put =
+        co_await kv.Put(key, std::to_string(acknowledged + 1), {.previous = true}, use_awaitable);
     if (!put.ok()) {
       tally->Fail(put.status());
       co_return;
@@ -95,7 +95,7 @@ boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance,
 bool LoadCoroutines(const LoadOptions& options) {
   // The disk of a busy machine may stall for minutes, so this test does not judge the time.
   Client client({.endpoints = {options.endpoints.front()}, .timeout = std::chrono::minutes(10)});
-  const Kv kv(&client, {.prefix = "coroutines/"});
+  const Kv kv = client.WithPrefix("coroutines/");
   Allowance allowance(options);
   std::vector<Tally> tallies(options.in_flight);
   boost::asio::thread_pool thread(1);
@@ -128,4 +128,4 @@ bool LoadCoroutines(const LoadOptions& options) {
   return all.errors == 0 && all.wrong == 0 && all.puts > 0;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -8,7 +8,7 @@
 #include "keel/lock.h"
 #include "tests/system/sdk/load.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -26,10 +26,9 @@ struct Counts {
 // Reads the number and writes the next one without a compare, so only the lock prevents lost
 // updates.
 void Increment(const Client* client, Clock::time_point end, Counts* counts) {
-  const Kv kv(client, {.prefix = "locks/"});
+  const Kv kv = client->WithPrefix("locks/");
   while (Clock::now() < end) {
-    const Result<Lock> lock =
-        Lock::Acquire(client, "door", {.ttl = kTtl, .view = {.prefix = "locks/"}});
+    const Result<Lock> lock = Lock::Acquire(client->WithPrefix("locks/"), "door", {.ttl = kTtl});
     if (!lock.ok()) {
       ++counts->errors;
       std::cerr << lock.status() << "\n";
@@ -42,9 +41,7 @@ void Increment(const Client* client, Clock::time_point end, Counts* counts) {
     }
     const uint64_t number = now->has_value() ? std::stoull((*now)->value) : 0;
     const Result<TxnResult> next =
-        kv.Commit(Txn()
-                      .If(lock->Held())
-                      .Then(PutRequest{.key = "number", .value = std::to_string(number + 1)}));
+        kv.Commit(Txn().If(lock->Held()).Then(PutRequest("number", std::to_string(number + 1))));
     if (!next.ok()) {
       ++counts->errors;
     } else {
@@ -67,12 +64,11 @@ bool LoadLocks(const LoadOptions& options) {
   }
   for (std::thread& thread : threads) thread.join();
   uint64_t number = 0;
-  const Result<std::optional<KeyValue>> last =
-      Kv(clients[0].get(), {.prefix = "locks/"}).Get("number");
+  const Result<std::optional<KeyValue>> last = clients[0]->WithPrefix("locks/").Get("number");
   if (last.ok() && last->has_value()) number = std::stoull((*last)->value);
   std::cout << "locks: number=" << number << " held=" << counts.held << " lost=" << counts.lost
             << " errors=" << counts.errors << std::endl;
   return number == counts.held && counts.held > 0 && counts.lost == 0 && counts.errors == 0;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -19,23 +19,23 @@ DEFINE_uint64(seed, 1, "seed of the random network faults");
 
 int main(int argc, char** argv) {
   gflags::ParseCommandLineFlags(&argc, &argv, true);
-  keel::client::LoadOptions options{.count = FLAGS_count,
-                                    .seconds = FLAGS_seconds,
-                                    .in_flight = FLAGS_in_flight,
-                                    .seed = FLAGS_seed};
+  keel::LoadOptions options{.count = FLAGS_count,
+                            .seconds = FLAGS_seconds,
+                            .in_flight = FLAGS_in_flight,
+                            .seed = FLAGS_seed};
   std::stringstream text(FLAGS_endpoints);
   for (std::string each; std::getline(text, each, ',');) options.endpoints.push_back(each);
   bool is_ok = false;
   if (FLAGS_mode == "coroutines") {
-    is_ok = keel::client::LoadCoroutines(options);
+    is_ok = keel::LoadCoroutines(options);
   } else if (FLAGS_mode == "once") {
-    is_ok = keel::client::LoadOnce(options);
+    is_ok = keel::LoadOnce(options);
   } else if (FLAGS_mode == "watch") {
-    is_ok = keel::client::LoadWatch(options);
+    is_ok = keel::LoadWatch(options);
   } else if (FLAGS_mode == "silence") {
-    is_ok = keel::client::LoadSilence(options);
+    is_ok = keel::LoadSilence(options);
   } else if (FLAGS_mode == "locks") {
-    is_ok = keel::client::LoadLocks(options);
+    is_ok = keel::LoadLocks(options);
   } else {
     std::cerr << "invalid --mode: want coroutines, locks, once, silence or watch\n";
   }

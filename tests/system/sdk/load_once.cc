@@ -8,7 +8,7 @@
 #include "tests/system/sdk/load.h"
 #include "tests/unit/client/cpp/faulty_channel.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -57,14 +57,14 @@ bool LoadOnce(const LoadOptions& options) {
   uint64_t version = 0;
   {
     const Client client(std::move(client_options));
-    const Kv kv(&client, {.prefix = "once/"});
+    const Kv kv = client.WithPrefix("once/");
     for (uint64_t i = 0; i < options.count; ++i) {
       {
         std::unique_lock lock(answers.mutex);
         answers.changed.wait(lock, [&] { return answers.in_flight < options.in_flight; });
         ++answers.in_flight;
       }
-      kv.StartPut({.key = "key", .value = std::to_string(i), .previous = true},
+      kv.StartPut({"key", std::to_string(i), {.previous = true}},
                   [&answers](const Result<PutResult>& answer) { answers.Take(answer); });
     }
     std::unique_lock lock(answers.mutex);
@@ -80,4 +80,4 @@ bool LoadOnce(const LoadOptions& options) {
   return answers.errors == 0 && answers.wrong == 0 && version == options.count;
 }
 
-}  // namespace keel::client
+}  // namespace keel

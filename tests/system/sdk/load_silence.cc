@@ -19,7 +19,7 @@
 #include "keel/watch.h"
 #include "tests/system/sdk/load.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -35,13 +35,13 @@ Options WithoutTimeouts(const std::vector<std::string>& endpoints) {
 
 // Puts one key `count` times at once, between reads and scans.
 Status PutAndGet(const Client& client, uint64_t count) {
-  const Kv kv(&client);
+  const Kv kv = client;
   std::vector<std::future<Result<PutResult>>> puts;
   std::vector<std::future<Result<GetResult>>> gets;
   for (uint64_t i = 0; i < count; ++i) {
-    puts.push_back(kv.Put({.key = "counted"}, boost::asio::use_future));
+    puts.push_back(kv.Put("counted", "", boost::asio::use_future));
     const KeyRange range = i % 2 == 0 ? KeyRange::One("counted") : KeyRange::Prefix("c");
-    gets.push_back(kv.Get({.range = range}, boost::asio::use_future));
+    gets.push_back(kv.Get(range, boost::asio::use_future));
   }
   for (auto& put : puts) KEEL_RETURN_IF_ERROR(put.get().status());
   for (auto& get : gets) KEEL_RETURN_IF_ERROR(get.get().status());
@@ -67,26 +67,26 @@ Status SurviveSilence(const LoadOptions& options) {
   // Round robin gives each member one of these watches.
   std::list<Watcher> watchers;
   for (size_t i = 0; i < options.endpoints.size(); ++i) {
-    watchers.emplace_back(&watching, WatchRequest{.range = KeyRange::One("counted")});
+    watchers.emplace_back(watching, WatchRequest{.range = KeyRange::One("counted")});
     KEEL_RETURN_IF_ERROR(watchers.back().WaitUntilCreated(kLongTime));
   }
-  KEEL_RETURN_IF_ERROR(Kv(&writing).Put("begin", "").status());
-  KEEL_ASSIGN_OR_RETURN(Lock lock, Lock::Acquire(&locking, "door", {.ttl = kLongTime}));
+  KEEL_RETURN_IF_ERROR(writing.Put("begin", "").status());
+  KEEL_ASSIGN_OR_RETURN(Lock lock, Lock::Acquire(locking, "door", {.ttl = kLongTime}));
   KEEL_ASSIGN_OR_RETURN(Election election,
-                        Election::Campaign(&electing, "boss", "me", {.ttl = kLongTime}));
-  KEEL_ASSIGN_OR_RETURN(const GrantResult lease, Leases(&renewing).Grant({.ttl = kLongTime}));
+                        Election::Campaign(electing, "boss", "me", {.ttl = kLongTime}));
+  KEEL_ASSIGN_OR_RETURN(const GrantResult lease, Leases(renewing).Grant({.ttl = kLongTime}));
 
   std::vector<std::pair<std::string, std::future<Status>>> steps;
   const auto start = [&](const char* name, auto step) {
     steps.emplace_back(name, std::async(std::launch::async, step));
   };
-  start("lock", [&] { return Lock::Acquire(&waiting, "door", {.ttl = kLongTime}).status(); });
+  start("lock", [&] { return Lock::Acquire(waiting, "door", {.ttl = kLongTime}).status(); });
   std::cout << "ready" << std::endl;
   std::cin.get();
   const auto began = std::chrono::steady_clock::now();
   start("calls", [&] { return PutAndGet(writing, options.count); });
-  start("first_put", [&] { return Kv(&unused).Put("first", "").status(); });
-  start("renew", [&] { return Leases(&renewing).Renew({.id = lease.id}).status(); });
+  start("first_put", [&] { return unused.Put("first", "").status(); });
+  start("renew", [&] { return Leases(renewing).Renew({.id = lease.id}).status(); });
   start("resign", [&] { return election.Resign(); });
   start("unlock", [&] { return lock.Unlock(); });
   for (Watcher& watcher : watchers) {
@@ -110,4 +110,4 @@ bool LoadSilence(const LoadOptions& options) {
   return status.ok();
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -8,7 +8,7 @@
 #include "keel/watch.h"
 #include "tests/system/sdk/load.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -43,16 +43,16 @@ bool LoadWatch(const LoadOptions& options) {
   const Options client_options{.endpoints = options.endpoints, .timeout = std::chrono::minutes(10)};
   const Client writing(client_options);
   const Client watching(client_options);
-  const Kv kv(&writing, {.prefix = "watch/"});
-  const Result<PutResult> begin = Kv(&writing).Put("begin", "");
+  const Kv kv = writing.WithPrefix("watch/");
+  const Result<PutResult> begin = writing.Put("begin", "");
   if (!begin.ok()) return false;
-  Watcher watcher(&watching, {.range = KeyRange::All(), .start = begin->header.revision.Next()},
-                  {.prefix = "watch/"});
+  Watcher watcher(watching.WithPrefix("watch/"),
+                  {.range = KeyRange::All(), .start = begin->header.revision.Next()});
   Status written;
   std::thread writer([&] {
     Pipeline pipeline(kv, {.in_flight_max = options.in_flight});
     for (uint64_t i = 0; i < options.count; ++i) {
-      if (!pipeline.Put({.key = KeyOf(i), .value = std::to_string(i)})) break;
+      if (!pipeline.Put(KeyOf(i), std::to_string(i))) break;
     }
     written = pipeline.Flush();
   });
@@ -82,4 +82,4 @@ bool LoadWatch(const LoadOptions& options) {
   return checker.events == options.count && checker.wrong == 0 && written.ok() && failure.ok();
 }
 
-}  // namespace keel::client
+}  // namespace keel

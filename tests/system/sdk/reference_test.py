@@ -8,7 +8,7 @@ from tests.support.settings import ROOT
 
 # These classes must have a page of their own.
 PAGES = ("Client", "Kv", "Txn", "Pipeline", "Pages", "Watcher", "Lease", "Leases", "Lock", "Election", "Elections", "Cluster",
-         "Maintenance", "TypedKv", "Transaction", "Table", "Queue", "QueueWorker", "Cache", "LiveConfig",
+         "Maintenance", "Query", "RowUpdate", "Transaction", "Table", "Queue", "QueueWorker", "Cache", "LiveConfig",
          "Registration", "Resolver")
 
 
@@ -21,7 +21,7 @@ def test_the_reference_has_all_pages_and_no_warning(tmp_path):
     made = doxygen(ROOT / "docs", tmp_path)
     assert made.returncode == 0 and not made.stderr, made.stderr
     pages = {path.name for path in (tmp_path / "html").iterdir()}
-    missing = [name for name in PAGES if not any(page.endswith(f"client_1_1{name}.html") for page in pages)]
+    missing = [name for name in PAGES if not any(page.endswith(f"keel_1_1{name}.html") for page in pages)]
     assert missing == []
 
 

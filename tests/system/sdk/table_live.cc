@@ -9,12 +9,12 @@
 #include <thread>
 #include <vector>
 
+#include "keel/asio.h"
+#include "keel/json.h"
 #include "keel/keel.h"
-#include "keel/queue.h"
-#include "keel/table.h"
 #include "tests/system/sdk/live_options.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 struct Address {
@@ -26,17 +26,19 @@ struct Purchase {
   int64_t cents = 0;
   Address address;
   std::optional<std::string> code;
-  std::optional<int64_t> gift_of;
+  std::optional<Reference> gift_of;
+  int unlisted = 0;
 };
 KEEL_JSON(Purchase, user, cents, address, code, gift_of)
 struct Parcel {
-  int64_t order = 0;
+  Reference order;
 };
 KEEL_JSON(Parcel, order)
 struct Account {
-  int64_t credit = 100;
+  int8_t credit = 100;
+  std::optional<int64_t> gift_of;
 };
-KEEL_JSON(Account, credit)
+KEEL_JSON(Account, credit, gift_of)
 
 constexpr std::chrono::minutes kLongWait{10};
 
@@ -54,6 +56,14 @@ class Tables : public testing::Test {
   void EndClaim(const ClaimedTask<Parcel>& task) const {
     EXPECT_EQ(parcels_.Fail(kv_, task, "taken away"), Status());
   }
+  Options CountingOptions() {
+    Options options = LiveOptions();
+    options.on_worker_error = [this](const Status& error) {
+      ++errors_;
+      lost_claims_ += ErrorKindOf(error) == ErrorKind::kClaimLost;
+    };
+    return options;
+  }
   template <class Condition>
   static void WaitUntil(Condition condition) {
     while (!condition()) std::this_thread::sleep_for(Milliseconds(5));
@@ -61,10 +71,13 @@ class Tables : public testing::Test {
 
   const std::string prefix_ =
       std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
-  Client client_{LiveOptions()};
-  const Kv kv_{&client_, {.prefix = prefix_}};
-  const Table<Purchase> orders_{
-      "orders", {IndexOn("user", "cents"), UniqueIndexOn("code"), IndexOn("gift_of")}};
+  std::atomic<int> errors_ = 0;
+  std::atomic<int> lost_claims_ = 0;
+  Client client_{CountingOptions()};
+  const Kv kv_ = client_.WithPrefix(prefix_);
+  const Table<Purchase> orders_{"orders",
+                                {IndexOn(&Purchase::user, &Purchase::cents),
+                                 UniqueIndexOn(&Purchase::code), IndexOn(&Purchase::gift_of)}};
   const Table<nlohmann::json> untyped_{"orders"};
   const Queue<Parcel> parcels_{"parcels"};
 };
@@ -73,10 +86,11 @@ TEST_F(Tables, RowsAreInsertedUpdatedAndDeleted) {
   EXPECT_EQ(orders_.Insert(kv_, {"ann", INT64_MAX}).value(), 1);
   ASSERT_EQ(orders_.InsertWithId(kv_, "x", {"bob"}, {.ttl = kLongWait}), Status());
   EXPECT_TRUE(kv_.TimeToLive(orders_.KeyOf("x"))->left.has_value());
-  const RowUpdate update{.expected = {{"user", "ann"}, {"code", nullptr}},
-                         .set = {{"code", "c"}},
-                         .remove = {"address"},
-                         .add = {{.field = "cents", .delta = -1}}};
+  const auto update = Expect(&Purchase::user, "ann")
+                          .Expect(&Purchase::code, std::nullopt)
+                          .Set(&Purchase::code, "c")
+                          .Remove(&Purchase::address)
+                          .Add(&Purchase::cents, -1);
   ASSERT_EQ(orders_.Update(kv_, 1, update), Status());
   EXPECT_EQ(Stored("orders", 1).dump(),
             R"({"cents":9223372036854775806,"code":"c","gift_of":null,"user":"ann"})");
@@ -87,30 +101,30 @@ TEST_F(Tables, RowsAreInsertedUpdatedAndDeleted) {
   EXPECT_EQ(rows[1].value().cents, INT64_MAX - 1);
 
   std::promise<int64_t> number;
-  orders_.Insert(kv_, {"cy"}, {}, [&](Result<int64_t> got) { number.set_value(got.value()); });
+  const Purchase third{"cy"};
+  orders_.Insert(kv_, third, [&](Result<int64_t> got) { number.set_value(got.value()); });
   EXPECT_EQ(number.get_future().get(), 2);
   EXPECT_EQ(orders_.Get(kv_, 2).value().value().user, "cy");
 }
 
 TEST_F(Tables, EachRefusalHasItsKind) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok() && orders_.Insert(kv_, {"bob"}).ok());
-  const auto update = [&](int id, const RowUpdate& change) {
+  const auto update = [&](int id, const RowUpdate<Purchase>& change) {
     return ErrorKindOf(orders_.Update(kv_, id, change));
   };
-  EXPECT_EQ(update(1, {.set = {{"code", "c"}}}), ErrorKind::kNone);
-  EXPECT_EQ(update(2, {.set = {{"code", "c"}}}), ErrorKind::kAlreadyExists);
-  EXPECT_EQ(update(3, {.set = {{"code", "d"}}}), ErrorKind::kNotFound);
-  EXPECT_EQ(update(1, {.expected = {{"user", "bob"}}}), ErrorKind::kNotAsExpected);
-  EXPECT_EQ(ErrorKindOf(untyped_.Update(kv_, 1, {.set = {{"user", 1.5}}})),
-            ErrorKind::kInvalidArgument);
-  const Status negative = orders_.Update(kv_, 1, {.add = {{"cents", -1, 0}}});
+  EXPECT_EQ(update(1, Set(&Purchase::code, "c")), ErrorKind::kNone);
+  EXPECT_EQ(update(2, Set(&Purchase::code, "c")), ErrorKind::kAlreadyExists);
+  EXPECT_EQ(update(3, Set(&Purchase::code, "d")), ErrorKind::kNotFound);
+  EXPECT_EQ(update(1, Expect(&Purchase::user, "bob")), ErrorKind::kNotAsExpected);
+  EXPECT_EQ(ErrorKindOf(untyped_.Update(kv_, 1, Set("user", 1.5))), ErrorKind::kInvalidArgument);
+  const Status negative = orders_.Update(kv_, 1, Add(&Purchase::cents, -1, {.min = 0}));
   EXPECT_TRUE(IsOutOfBounds(negative, orders_.KeyOf(1))) << negative;
   EXPECT_EQ(ErrorKindOf(orders_.InsertWithId(kv_, 1, {})), ErrorKind::kAlreadyExists);
   EXPECT_EQ(ErrorKindOf(orders_.InsertWithId(kv_, "", {})), ErrorKind::kInvalidArgument);
-  EXPECT_EQ(ErrorKindOf(orders_.Query(kv_, {.order_by = "cents"}).status()),
+  EXPECT_EQ(ErrorKindOf(orders_.Query(kv_, OrderBy(&Purchase::cents)).status()),
             ErrorKind::kInvalidArgument);
   EXPECT_EQ(ErrorKindOf(Table<Purchase>("none").Insert(kv_, {}).status()), ErrorKind::kNotFound);
-  const Status twins = Table<Purchase>("orders", {UniqueIndexOn("cents")}).Create(kv_);
+  const Status twins = Table<Purchase>("orders", {UniqueIndexOn(&Purchase::cents)}).Create(kv_);
   EXPECT_EQ(ErrorKindOf(twins), ErrorKind::kInvalidArgument) << twins;
 }
 
@@ -127,22 +141,23 @@ TEST_F(Tables, ModifyKeepsTheFieldsThatItsTypeLacks) {
 TEST_F(Tables, AQueryHasBoundsAndPages) {
   for (const int cents : {50, 10, 40, 20, 30})
     ASSERT_TRUE(orders_.Insert(kv_, {"ann", cents}).ok());
-  QueryOptions query{
-      .equal = {{"user", "ann"}}, .order_by = "cents", .above = 10, .descending = true, .limit = 3};
+  const auto query =
+      Where(&Purchase::user, "ann").Above(&Purchase::cents, 10).Descending().Limit(3);
+  std::string cursor;
   std::string numbers;
   do {
-    const RowPage<Purchase> page = orders_.Query(kv_, query).value();
+    const RowPage<Purchase> page = orders_.Query(kv_, query.After(cursor)).value();
     for (const TableRow<Purchase>& row : page.rows) numbers += std::to_string(row.number());
     numbers += ";";
-    query.cursor = page.cursor;
-  } while (!query.cursor.empty());
+    cursor = page.cursor;
+  } while (!cursor.empty());
   EXPECT_EQ(numbers, "135;4;");
 }
 
 TEST_F(Tables, OnlyAChangeOfItsResultConflictsWithAQuery) {
   int runs = 0;
   const Result<size_t> seen = Transact(kv_, [&](Transaction& txn) -> Result<size_t> {
-    KEEL_ASSIGN_OR_RETURN(const auto page, orders_.Query(txn, {.equal = {{"user", "ann"}}}));
+    KEEL_ASSIGN_OR_RETURN(const auto page, orders_.Query(txn, Where(&Purchase::user, "ann")));
     KEEL_RETURN_IF_ERROR(orders_.Insert(kv_, {++runs == 1 ? "ann" : "bob"}).status());
     orders_.Insert(txn, {"ann"});
     return page.rows.size();
@@ -160,9 +175,9 @@ TEST_F(Tables, ModifyStoresADefaultThatTheRowLacks) {
 TEST_F(Tables, ReadsSeeTheUpdatesOfTheirTransaction) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
   Transaction txn(kv_);
-  EXPECT_EQ(orders_.Count(txn, {.equal = {{"user", "bob"}}}).value(), 0);
-  const UpdatedRow<Purchase> first = orders_.UpdateAndGet(txn, 1, {.set = {{"user", "bob"}}});
-  EXPECT_EQ(orders_.Count(txn, {.equal = {{"user", "bob"}}}).value(), 1);
+  EXPECT_EQ(orders_.Count(txn, Where(&Purchase::user, "bob")).value(), 0);
+  const UpdatedRow<Purchase> first = orders_.UpdateAndGet(txn, 1, Set(&Purchase::user, "bob"));
+  EXPECT_EQ(orders_.Count(txn, Where(&Purchase::user, "bob")).value(), 1);
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(orders_.Modify(txn, 1, [](Purchase& order) { ++order.cents; })->cents, i + 1);
   }
@@ -171,8 +186,8 @@ TEST_F(Tables, ReadsSeeTheUpdatesOfTheirTransaction) {
   EXPECT_EQ(Stored("orders", 1)["user"], "ann");
   ASSERT_EQ(txn.Commit(), Status());
   EXPECT_EQ(first.value()->user + std::to_string(first.value()->cents), "bob0");
-  EXPECT_EQ(orders_.UpdateAndGet(kv_, 1, {.add = {{"cents"}}})->cents, 3);
-  EXPECT_EQ(Table<Account>("orders").UpdateAndGet(kv_, 1, {.add = {{"credit"}}})->credit, 101);
+  EXPECT_EQ(orders_.UpdateAndGet(kv_, 1, Add(&Purchase::cents, 1))->cents, 3);
+  EXPECT_EQ(Table<Account>("orders").UpdateAndGet(kv_, 1, Add(&Account::credit, 1))->credit, 101);
 }
 
 TEST_F(Tables, ARefusedWriteFailsTheReadAfterItWithoutAnotherRun) {
@@ -180,7 +195,7 @@ TEST_F(Tables, ARefusedWriteFailsTheReadAfterItWithoutAnotherRun) {
   int runs = 0;
   const Status status = Transact(kv_, [&](Transaction& txn) {
     ++runs;
-    orders_.Update(txn, 1, {.add = {{"cents", -1, 0}}});
+    orders_.Update(txn, 1, Add(&Purchase::cents, -1, {.min = 0}));
     EXPECT_TRUE(orders_.Get(txn, 2).ok());
     EXPECT_TRUE(IsOutOfBounds(orders_.Get(txn, 1).status()));
   });
@@ -191,18 +206,22 @@ TEST_F(Tables, ARefusedWriteFailsTheReadAfterItWithoutAnotherRun) {
 TEST_F(Tables, APendingInsertHasItsReferenceAsItsId) {
   Transaction txn(kv_);
   const Reference order = orders_.Insert(txn, {"ann"});
-  const Reference gift = orders_.Insert(txn, {"bob"}, {.references = {{"gift_of", order}}});
+  const Reference gift = orders_.Insert(txn, {.user = "bob", .gift_of = order});
   const Reference mistake = orders_.Insert(txn, {"cy"});
   EXPECT_EQ(orders_.Get(txn, order).value().value().cents, 0);
-  orders_.Update(txn, order, {.add = {{"cents", 5}}});
+  orders_.Update(txn, order, Add(&Purchase::cents, 5));
   EXPECT_EQ(orders_.Get(txn, order).value().value().cents, 5);
   ASSERT_TRUE(orders_.Modify(txn, gift, [](Purchase& row) { row.cents = 7; }).ok());
   orders_.Delete(txn, mistake);
   EXPECT_FALSE(orders_.Get(txn, mistake).value().has_value());
-  const RowPage<Purchase> gifts = orders_.Query(txn, {.references = {{"gift_of", order}}}).value();
+  const RowPage<Purchase> gifts = orders_.Query(txn, Where(&Purchase::gift_of, order)).value();
   ASSERT_EQ(gifts.rows.size(), 1U);
   EXPECT_TRUE(gifts.rows[0].id.reference() == gift);
   EXPECT_TRUE(gifts.rows[0].references == (References{{"gift_of", order}}));
+  EXPECT_TRUE(gifts.rows[0].value->gift_of == order);
+  // A reader must not take the unknown number for 0.
+  EXPECT_EQ(Table<Account>("orders").Get(txn, gift).status().code(), Code::kFailedPrecondition);
+  EXPECT_EQ(untyped_.Get(txn, gift).status().code(), Code::kFailedPrecondition);
   // This takes the number that the previews have used, which is no conflict.
   ASSERT_EQ(orders_.Insert(kv_, {"dee"}).value(), 1);
   ASSERT_EQ(txn.Commit(), Status());
@@ -210,69 +229,87 @@ TEST_F(Tables, APendingInsertHasItsReferenceAsItsId) {
   EXPECT_EQ(Stored("orders", 3)["gift_of"], 2);
   EXPECT_EQ(Stored("orders", 3)["cents"], 7);
   EXPECT_EQ(orders_.Count(kv_).value(), 3);
-  EXPECT_EQ(orders_.Get(kv_, order).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(orders_.Get(kv_, order).value().value().cents, 5);
 }
 
 TEST_F(Tables, AReadOfSomeFieldsConflictsOnlyWithTheirChange) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann", 5}).ok());
-  const auto commit_after = [&](const RowUpdate& other) {
+  const auto commit_after = [&](const RowUpdate<Purchase>& other) {
     Transaction txn(kv_);
-    const Purchase row = *orders_.GetRow(txn, 1, {"user"}).value().value().value;
+    const Purchase row = *orders_.GetRow(txn, 1, Select(&Purchase::user)).value().value().value;
     EXPECT_EQ(row.user + std::to_string(row.cents), "ann0");
-    EXPECT_EQ(untyped_.Query(txn, {.fields = {"user"}})->rows.at(0).value->size(), 1U);
+    EXPECT_EQ(untyped_.Query(txn, Query<Untyped>().Select("user"))->rows.at(0).value->size(), 1U);
     EXPECT_EQ(orders_.Update(kv_, 1, other), Status());
     txn.Put("done", 1);
     return txn.Commit().code();
   };
-  EXPECT_EQ(commit_after({.add = {{"cents"}}}), Code::kOk);
-  EXPECT_EQ(commit_after({.set = {{"user", "bob"}}}), Code::kAborted);
+  EXPECT_EQ(commit_after(Add(&Purchase::cents, 1)), Code::kOk);
+  EXPECT_EQ(commit_after(Set(&Purchase::user, "bob")), Code::kAborted);
 }
 
 TEST_F(Tables, NullFindsTheRowsThatLackAField) {
   for (const char* row : {"{}", R"({"gift_of":null})", R"({"gift_of":1})"}) {
     ASSERT_TRUE(untyped_.Insert(kv_, nlohmann::json::parse(row)).ok());
   }
-  EXPECT_EQ(orders_.Count(kv_, {.equal = {{"gift_of", nullptr}}}).value(), 2);
+  EXPECT_EQ(orders_.Count(kv_, Where(&Purchase::gift_of, std::nullopt)).value(), 2);
 }
 
-TEST_F(Tables, WrongNamesAndValuesAreRefusedBeforeTheyAreSent) {
+// tests/system/sdk/compile_errors_test.py has the mistakes that the compiler finds.
+TEST_F(Tables, OtherMistakesInFieldsAreRefusedBeforeTheyAreSent) {
   // The server would say that there is no such table.
   const Table<Purchase> none("none");
-  const auto update = [&](const RowUpdate& change) { return none.Update(kv_, 1, change); };
-  const auto query = [&](const QueryOptions& options) { return none.Query(kv_, options).status(); };
-  const auto refer = [&](const char* field) {
-    return Transact(kv_, [&](Transaction& txn) {
-      none.Insert(txn, {}, {.references = {{field, none.Insert(txn, {})}}});
-    });
+  const auto update = [&](const RowUpdate<Purchase>& change) {
+    return none.Update(kv_, 1, change);
   };
+  const auto query = [&](const Query<Purchase>& given) { return none.Query(kv_, given).status(); };
+  const auto unlisted = &Purchase::unlisted;
   for (const Status& status :
-       {Table<Purchase>("none", {UniqueIndexOn("usr")}).Create(kv_),
-        update({.set = {{"usr", "a"}}}), update({.expected = {{"usr", nullptr}}}),
-        update({.remove = {"usr"}}), update({.add = {{"usr"}}}), query({.equal = {{"usr", "a"}}}),
-        query({.order_by = "usr"}), query({.fields = {"usr"}}),
-        none.GetRow(kv_, 1, {"usr"}).status(), refer("usr")}) {
-    EXPECT_EQ(status, InvalidArgument("the C++ type has no field 'usr' in its KEEL_JSON"));
+       {Table<Purchase>("none", {UniqueIndexOn(unlisted)}).Create(kv_), update(Set(unlisted, 1)),
+        update(Expect(unlisted, 1)), update(Remove(unlisted)), update(Add(unlisted, 1)),
+        query(Where(unlisted, 1)), query(OrderBy(unlisted)),
+        query(Query<Purchase>().Select(unlisted)),
+        none.GetRow(kv_, 1, Select(unlisted)).status()}) {
+    EXPECT_TRUE(status.message().ends_with("list each member that you use in KEEL_JSON")) << status;
   }
   for (const Status& status :
-       {update({.set = {{"user", 3}}}), update({.set = {{"user", nullptr}}}),
-        update({.add = {{"user"}}}), update({.expected = {{"user", true}}}),
-        query({.equal = {{"user", 3}}}), query({.order_by = "user", .below = 3}), refer("user")}) {
-    EXPECT_TRUE(status.message().starts_with("a value does not fit its field: user")) << status;
+       {update(Set(&Purchase::cents, UINT64_MAX)), update(Set(&Purchase::user, "\xff")),
+        query(Where(&Purchase::user, "ann").Where(&Purchase::user, "bob")),
+        query(OrderBy(&Purchase::user).Below(&Purchase::cents, 1)),
+        Table<Account>("none").Update(kv_, 1, Set(&Account::credit, 128))}) {
+    EXPECT_EQ(status.code(), Code::kInvalidArgument) << status;
   }
-  EXPECT_EQ(ErrorKindOf(update({.set = {{"code", nullptr}}})), ErrorKind::kNotFound);
+  EXPECT_EQ(ErrorKindOf(update(Set(&Purchase::code, std::nullopt))), ErrorKind::kNotFound);
+}
+
+TEST_F(Tables, ASumMustFitIntoItsMember) {
+  const Table<Account> accounts("orders");
+  ASSERT_TRUE(accounts.Insert(kv_, {}).ok());
+  EXPECT_TRUE(IsOutOfBounds(accounts.Update(kv_, 1, Add(&Account::credit, 28))));
+  EXPECT_EQ(accounts.UpdateAndGet(kv_, 1, Add(&Account::credit, 27))->credit, 127);
+}
+
+TEST_F(Tables, ModifyCanSetAndClearAReferenceToANewRow) {
+  Transaction txn(kv_);
+  const Reference first = orders_.Insert(txn, {"ann"});
+  const Reference second = orders_.Insert(txn, {.user = "bob", .gift_of = first});
+  ASSERT_TRUE(orders_.Modify(txn, first, [&](Purchase& row) { row.gift_of = second; }).ok());
+  ASSERT_TRUE(orders_.Modify(txn, second, [](Purchase& row) { row.gift_of.reset(); }).ok());
+  ASSERT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(Stored("orders", 1)["gift_of"], 2);
+  EXPECT_EQ(Stored("orders", 2)["gift_of"], nullptr);
 }
 
 TEST_F(Tables, ARowThatDoesNotFitFailsAloneAndCanBeRepaired) {
   for (int i = 0; i < 2; ++i) ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
-  ASSERT_EQ(untyped_.Update(kv_, 1, {.set = {{"address", 3}}}), Status());
-  const RowPage<Purchase> page = orders_.Query(kv_, {.equal = {{"user", "ann"}}}).value();
+  ASSERT_EQ(untyped_.Update(kv_, 1, Set("address", 3)), Status());
+  const RowPage<Purchase> page = orders_.Query(kv_, Where(&Purchase::user, "ann")).value();
   ASSERT_EQ(page.rows.size(), 2U);
   const Status error = page.rows[0].value.status();
   EXPECT_TRUE(error.message().starts_with("the row '1' of the table 'orders'")) << error;
   EXPECT_EQ(orders_.Get(kv_, 1).status(), error);
   EXPECT_TRUE(page.rows[1].value.ok());
-  EXPECT_EQ(orders_.Update(kv_, page.rows[0].id, {.set = {{"address", Address{"Oslo"}}}}),
-            Status());
+  const Address oslo{"Oslo"};
+  EXPECT_EQ(orders_.Update(kv_, page.rows[0].id, Set(&Purchase::address, oslo)), Status());
   EXPECT_EQ(orders_.Get(kv_, 1).value().value().address.city, "Oslo");
 }
 
@@ -292,7 +329,7 @@ TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
 }
 
 TEST_F(Tables, OnlyARebuildRevivesADroppedOrFailedIndex) {
-  ASSERT_EQ(orders_.DropIndex(kv_, UniqueIndexOn("code")), Status());
+  ASSERT_EQ(orders_.DropIndex(kv_, UniqueIndexOn(&Purchase::code)), Status());
   testing::internal::CaptureStderr();
   EXPECT_EQ(orders_.Create(kv_), Status());
   EXPECT_NE(testing::internal::GetCapturedStderr().find("code of 'orders' was dropped"),
@@ -306,19 +343,20 @@ TEST_F(Tables, OnlyARebuildRevivesADroppedOrFailedIndex) {
   EXPECT_EQ(ErrorKindOf(orders_.Insert(kv_, {.code = "c"}).status()), ErrorKind::kAlreadyExists);
 }
 
-TEST_F(Tables, AReferenceWorksOnlyInItsOwnTransaction) {
+TEST_F(Tables, APendingReferenceWorksOnlyInItsOwnTransaction) {
   const Result<Reference> order = Transact(kv_, [&](Transaction& txn) {
     orders_.InsertWithId(txn, "first", {"ann"});
     parcels_.Enqueue(txn, {});
     const Reference row = orders_.Insert(txn, {"ann"});
-    orders_.Insert(txn, {"bob"}, {.references = {{"gift_of", row}}});
-    parcels_.Enqueue(txn, {}, {.references = {{"order", row}}});
+    orders_.Insert(txn, {.user = "bob", .gift_of = row});
+    parcels_.Enqueue(txn, {row});
     return row;
   });
   EXPECT_EQ(order.value().number(), 1);
   EXPECT_EQ(Stored("orders", 2)["gift_of"], 1);
   EXPECT_EQ(Stored("parcels", 2)["body"]["order"], 1);
-  const Status stale = orders_.Update(kv_, 1, {.references = {{"order", *order}}});
+  Transaction other(kv_);
+  const Status stale = orders_.Update(kv_, 1, Set(&Purchase::gift_of, orders_.Insert(other, {})));
   EXPECT_EQ(stale.code(), Code::kInvalidArgument) << stale;
   const Status early =
       Transact(kv_, [&](Transaction& txn) { txn.Put("n", orders_.Insert(txn, {}).number()); });
@@ -332,7 +370,7 @@ TEST_F(Tables, AClaimWaitsForATaskAndCanBeLost) {
                  [&](auto task) { claimed.set_value(task.value().value()); });
   EXPECT_EQ(parcels_.Enqueue(kv_, {7}).value(), 1);
   const ClaimedTask<Parcel> first = claimed.get_future().get();
-  EXPECT_EQ(first.body.order, 7);
+  EXPECT_EQ(first.body.order.number(), 7);
   EXPECT_EQ(parcels_.Extend(kv_, first, kLongWait), Status());
   EndClaim(first);
   const ClaimedTask<Parcel> second = parcels_.Claim(kv_, {kLongWait, kLongWait}).value().value();
@@ -346,15 +384,15 @@ TEST_F(Tables, AWorkerFailsATaskUntilItIsADeadLetter) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
   for (const int order : {1, 2, 1}) ASSERT_TRUE(parcels_.Enqueue(kv_, {order}).ok());
   const auto ship = [&](const ClaimedTask<Parcel>& task, Transaction& txn) {
-    orders_.Update(txn, task.body.order, {.add = {{"cents"}}});
+    orders_.Update(txn, task.body.order, Add(&Purchase::cents, 1));
     if (task.attempts == 1) throw std::runtime_error("not yet \xff");
   };
-  const QueueWorker worker = parcels_.Work(kv_, ship, {.workers = 3, .on_error = [](auto) {}});
+  const QueueWorker worker = parcels_.Work(kv_, ship, {.workers = 3});
   WaitUntil([&] { return Stored("parcels", 2)["dead_ms"].is_number(); });
   EXPECT_NE(Stored("parcels", 2).dump().find("the row does not exist"), std::string::npos);
   ASSERT_TRUE(orders_.Insert(kv_, {"bob"}).ok());
   ASSERT_EQ(parcels_.Retry(kv_, 2), Status());
-  WaitUntil([&] { return kv_.Get({.range = KeyRange::Prefix("parcels/")})->kvs.empty(); });
+  WaitUntil([&] { return kv_.Get(KeyRange::Prefix("parcels/"))->kvs.empty(); });
   EXPECT_EQ(Stored("orders", 1)["cents"], 2);
   EXPECT_EQ(Stored("orders", 2)["cents"], 1);
 }
@@ -365,9 +403,9 @@ TEST_F(Tables, AWorkerCommitsItsWritesWithAFailOrAnExtend) {
     txn.Add("runs", 1);
     task.attempts == 1 ? parcels_.Fail(txn, task, "later") : parcels_.Extend(txn, task, kLongWait);
   };
-  const auto fail = [](const Status& error) { ADD_FAILURE() << error; };
-  const QueueWorker worker = parcels_.Work(kv_, run, {.on_error = fail});
-  WaitUntil([&] { return Stored("parcels", 1).is_null() || HasFailure(); });
+  const QueueWorker worker = parcels_.Work(kv_, run);
+  WaitUntil([&] { return Stored("parcels", 1).is_null() || errors_ > 0; });
+  EXPECT_EQ(errors_, 0);
   EXPECT_EQ(kv_.Get("runs").value().value().value, "2");
 }
 
@@ -386,14 +424,13 @@ TEST_F(Tables, AWorkerThatStopsLeavesNoTaskClaimed) {
 
 TEST_F(Tables, AWorkerReportsAMissingQueueOnceAndGoesOn) {
   const Queue<Parcel> late("late");
-  std::atomic<int> errors = 0;
   const auto run = [](const auto& /*task*/, Transaction& /*txn*/) {};
-  const QueueWorker worker = late.Work(kv_, run, {.on_error = [&](const Status&) { ++errors; }});
-  WaitUntil([&] { return errors > 0; });
+  const QueueWorker worker = late.Work(kv_, run);
+  WaitUntil([&] { return errors_ > 0; });
   ASSERT_EQ(late.Create(kv_), Status());
   ASSERT_TRUE(late.Enqueue(kv_, {}).ok());
   WaitUntil([&] { return Stored("late", 1).is_null(); });
-  EXPECT_EQ(errors, 1);
+  EXPECT_EQ(errors_, 1);
 }
 
 TEST_F(Tables, AWorkerExtendsItsClaimAndReportsALostOne) {
@@ -405,16 +442,12 @@ TEST_F(Tables, AWorkerExtendsItsClaimAndReportsALostOne) {
     WaitUntil([&] { return Stored("parcels", 1)["due_ms"] > claimed["due_ms"]; });
     EndClaim(task);
   };
-  std::atomic<int> lost = 0;
-  const auto note = [&](const Status& error) {
-    lost += ErrorKindOf(error) == ErrorKind::kClaimLost;
-  };
-  QueueWorker worker = parcels_.Work(kv_, count, {.claim = Milliseconds(6'000), .on_error = note});
+  QueueWorker worker = parcels_.Work(kv_, count, {.claim = Milliseconds(6'000)});
   WaitUntil([&] { return Stored("parcels", 1).is_null(); });
   worker.Stop();
-  EXPECT_EQ(lost, 1);
+  EXPECT_EQ(lost_claims_, 1);
   EXPECT_EQ(kv_.Get("done").value().value().value, "1");
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

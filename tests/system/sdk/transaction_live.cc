@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "api/mvccpb/kv.pb.h"
-#include "keel/async_transact.h"
+#include "keel/asio.h"
 #include "keel/json.h"
 #include "keel/keel.h"
 #include "tests/system/sdk/live_options.h"
 
-namespace keel::client {
+namespace keel {
 
 namespace {
 
@@ -60,16 +60,17 @@ class Transactions : public testing::Test {
   const std::string prefix_ =
       std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
   Client client_{LiveOptions()};
-  const Kv kv_{&client_, {.prefix = prefix_}};
+  const Kv kv_ = client_.WithPrefix(prefix_);
 };
 
 TEST_F(Transactions, ListsGoInBothDirectionsAndRefuseOtherOrders) {
   Fill("abcde");
-  GetRequest request{.range = KeyRange::All(), .order = GetRequest::Order::kDescend};
+  GetRequest request(KeyRange::All(), {.order = GetRequest::Order::kDescend});
   std::string keys;
   for (const KeyValue& kv : kv_.List(request, 2)) keys += kv.key.back();
   EXPECT_EQ(keys, "edcba");
-  EXPECT_EQ(kv_.List(request, 0).Next().status().code(), Code::kInvalidArgument);
+  Pages empty = kv_.List(request, 0);
+  EXPECT_EQ(empty.Next().status().code(), Code::kInvalidArgument);
   request.order_by = GetRequest::Target::kMod;
   Pages refused = kv_.List(request, 2);
   EXPECT_TRUE(refused.begin() == Pages::end());
@@ -80,9 +81,9 @@ TEST_F(Transactions, MistakesOfTheCallerAreErrors) {
   EXPECT_TRUE(TxnResult().Get(3).kvs.empty());
   EXPECT_TRUE(kv_.WithTimeout(Milliseconds::max()).Put("k", "no number").ok());
   EXPECT_EQ(kv_.WithTimeout(Milliseconds(-1)).Get("k").status().code(), Code::kDeadlineExceeded);
-  EXPECT_EQ(Maintenance(&client_).Snapshot({}).code(), Code::kInvalidArgument);
-  EXPECT_EQ(Elections(&client_).Observe("e", {}).code(), Code::kInvalidArgument);
-  EXPECT_EQ(History(&client_).VisitChanges({}, {}).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(Maintenance(client_).Snapshot({}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(Elections(client_).Observe("e", {}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(History(client_).VisitChanges({}, {}).status().code(), Code::kInvalidArgument);
   std::promise<Status> inner;
   kv_.Get("k", [&](const auto& /*found*/) { inner.set_value(kv_.Get("k").status()); });
   EXPECT_EQ(inner.get_future().get().code(), Code::kFailedPrecondition);
@@ -105,22 +106,22 @@ TEST_F(Transactions, ReadsSeeOneRevisionAndOwnWrites) {
   EXPECT_EQ(IdsOf(txn.List("k/")), "bce");
   EXPECT_EQ(IdsOf(txn.List("k/", {.limit = 2})), "bc");
   EXPECT_EQ(IdsOf(txn.List("k/", {.descending = true, .limit = 2})), "ec");
-  EXPECT_EQ(IdsOf(txn.List("k/", {.descending = true, .limit = 1, .after = "e"})), "c");
+  EXPECT_EQ(IdsOf(txn.ListAfter("k/", "e", {.descending = true, .limit = 1})), "c");
   EXPECT_EQ(txn.Get<int>("k/b").value(), 3);
   EXPECT_EQ(txn.Get<int>("k/a").value(), std::nullopt);
   EXPECT_EQ(txn.Commit().code(), Code::kAborted);
 }
 
 TEST_F(Transactions, OnlyChangesInTheListedPartOfARangeAreConflicts) {
-  const auto remove = [](const char* key) { return DeleteRequest{.range = KeyRange::One(key)}; };
-  EXPECT_TRUE(Disturbs({}, PutRequest{.key = "k/a"}));
+  const auto remove = [](const char* key) { return DeleteRequest(KeyRange::One(key)); };
+  EXPECT_TRUE(Disturbs({}, PutRequest("k/a", "")));
   Fill("cegik");
   EXPECT_TRUE(Disturbs({}, remove("k/k")));
-  EXPECT_FALSE(Disturbs({.limit = 2}, PutRequest{.key = "k/d"}));
+  EXPECT_FALSE(Disturbs({.limit = 2}, PutRequest("k/d", "")));
   EXPECT_TRUE(Disturbs({.limit = 2}, remove("k/c")));
   EXPECT_FALSE(Disturbs({.descending = true, .limit = 2}, remove("k/e")));
   EXPECT_TRUE(Disturbs({.descending = true, .limit = 2}, remove("k/g")));
-  EXPECT_TRUE(Disturbs({.descending = true, .limit = 2}, PutRequest{.key = "k/z"}));
+  EXPECT_TRUE(Disturbs({.descending = true, .limit = 2}, PutRequest("k/z", "")));
 }
 
 TEST_F(Transactions, TheFunctionRunsAgainAfterAConflictOrACompaction) {
@@ -240,12 +241,10 @@ TEST_F(Transactions, ACounterCanBeChangedSeveralTimes) {
 }
 
 TEST_F(Transactions, UpdatesKeepTheLease) {
-  const LeaseId lease = Leases(&client_).Grant({.ttl = kFarTtl}).value().id;
-  for (const char* key : {"blind", "read", "typed"}) {
-    ASSERT_TRUE(kv_.Put({.key = key, .value = "1", .lease = lease}).ok());
+  const LeaseId lease = Leases(client_).Grant({.ttl = kFarTtl}).value().id;
+  for (const char* key : {"blind", "read"}) {
+    ASSERT_TRUE(kv_.Put(key, "1", {.lease = lease}).ok());
   }
-  const auto add_one = [](std::optional<int> now) -> Result<int> { return *now + 1; };
-  ASSERT_TRUE(TypedKv<int>(kv_).Update("typed", add_one).ok());
   const Status status = Transact(kv_, [](Transaction& txn) {
     txn.Put("blind", 2);
     txn.Put("read", txn.Get<int>("read").value().value() + 1);
@@ -266,17 +265,17 @@ boost::asio::awaitable<Result<int64_t>> RaiseVersion(Transaction& txn) {
 TEST_F(Transactions, CoroutinesLoseNoUpdateOfAProtobufMessage) {
   boost::asio::io_context context;
   int64_t sum = 0;
-  const auto raise = [&]() -> boost::asio::awaitable<void> {
-    const Result<int64_t> version = co_await AsyncTransact(kv_, RaiseVersion);
+  const auto add = [&](const std::exception_ptr&, const Result<int64_t>& version) {
     sum += version.value_or(100);
   };
-  for (int i = 0; i < 4; ++i) co_spawn(context, raise(), [](const std::exception_ptr&) {});
+  for (int i = 0; i < 4; ++i)
+    co_spawn(context, Transact(kv_, RaiseVersion, boost::asio::use_awaitable), add);
   context.run();
   EXPECT_EQ(sum, 1 + 2 + 3 + 4);
 }
 
 TEST_F(Transactions, TheCacheForgetsChangedValues) {
-  const Cache cache(&client_, {.prefix = prefix_ + "k/"});
+  const Cache cache(client_.WithPrefix(prefix_ + "k/"));
   EXPECT_EQ(cache.Get<int>("a").value(), std::nullopt);
   Fill("a");
   EXPECT_EQ(cache.Get<int>("a").value(), 1);
@@ -291,17 +290,17 @@ TEST_F(Transactions, RepeatedAddsReadNothing) {
   const Number first = txn.Add("sold", 2);
   txn.Add("sold", -1);
   EXPECT_EQ(IdsOf(txn.List("k/")), "");
-  ASSERT_TRUE(kv_.Add({.key = "sold"}).ok());
+  ASSERT_TRUE(kv_.Add("sold", 1).ok());
   ASSERT_EQ(txn.Commit(), Status());
   EXPECT_EQ(first.value(), 3);
   EXPECT_TRUE(kv_.Commit(Txn().If(NumberOf("sold") > -1, NumberOf("sold") == 2))->succeeded);
-  const Status full = kv_.Add({.key = "sold", .max = 2}).status();
+  const Status full = kv_.Add("sold", 1, {.max = 2}).status();
   EXPECT_TRUE(IsOutOfBounds(full, "sold")) << full;
   EXPECT_FALSE(IsOutOfBounds(full, "old"));
 }
 
 TEST_F(Transactions, ATtlOfZeroDoesNotMakeAKeyPermanent) {
-  ASSERT_TRUE(kv_.Put({.key = "login", .ttl = Milliseconds(0)}).ok());
+  ASSERT_TRUE(kv_.Put("login", "", {.ttl = Milliseconds(0)}).ok());
   while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
@@ -320,21 +319,21 @@ TEST_F(Transactions, APutKeepsOrChangesTheDeadline) {
 }
 
 TEST_F(Transactions, DeadlinesCanBeReadAndRenewedAndSurviveSwapAndUndo) {
-  const Result<PutResult> put = kv_.Put({.key = "k", .value = "1", .ttl = kFarTtl});
+  const Result<PutResult> put = kv_.Put("k", "1", {.ttl = kFarTtl});
   ASSERT_TRUE(put.ok()) << put.status();
   const uint64_t deadline_ms = Stored()["k"].expires_at_ms;
-  ASSERT_TRUE(kv_.Swap({.key = "k", .expected = put->header.revision, .value = "2"})->swapped);
+  ASSERT_TRUE(kv_.Swap("k", put->header.revision, "2")->swapped);
   EXPECT_EQ(Stored()["k"].expires_at_ms, deadline_ms);
   ASSERT_TRUE(kv_.Put("k", "3").ok());
   EXPECT_FALSE(kv_.TimeToLive("k")->left.has_value());
-  const History history(&client_, {.view = {.prefix = prefix_}});
+  const History history(kv_);
   const UndoRequest undo{.range = KeyRange::All(), .to = Moment::AtRevision(put->header.revision)};
   ASSERT_EQ(history.Undo(history.PlanUndo(undo).value()).status, Status());
   EXPECT_EQ(Stored()["k"].expires_at_ms, deadline_ms);
-  ASSERT_TRUE(kv_.Renew({.key = "k", .ttl = 2 * kFarTtl}).ok());
+  ASSERT_TRUE(kv_.Renew("k", 2 * kFarTtl).ok());
   EXPECT_TRUE(kv_.TimeToLive("k")->left > kFarTtl);
-  EXPECT_EQ(kv_.Renew({.key = "k"}).status().code(), Code::kInvalidArgument);
-  EXPECT_EQ(kv_.Renew({.key = "gone", .ttl = kFarTtl}).status().code(), Code::kNotFound);
+  EXPECT_EQ(kv_.Renew("k", {}).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(kv_.Renew("gone", kFarTtl).status().code(), Code::kNotFound);
 }
 
 TEST_F(Transactions, MayListManyKeysAndSetTtls) {
@@ -358,13 +357,13 @@ TEST(RefusedCertificate, FailsACallAndAWatchWithoutATimeout) {
   const char* const ca = std::getenv("KEEL_CA");
   options.tls = TlsOptions{.trusted_ca_file = ca == nullptr ? "KEEL_CA is not set" : ca};
   const Client client(std::move(options));
-  Watcher watcher(&client, {.range = KeyRange::All()});
-  for (const Status& status : {Kv(&client).Put("k", "v").status(), Kv(&client).Get("k").status(),
-                               watcher.Next().status()}) {
+  Watcher watcher(client, {.range = KeyRange::All()});
+  for (const Status& status :
+       {client.Put("k", "v").status(), client.Get("k").status(), watcher.Next().status()}) {
     EXPECT_NE(status.message().find("requires a certificate"), std::string_view::npos) << status;
     EXPECT_FALSE(IsOutcomeUnknown(status));
   }
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -22,7 +22,7 @@
 #include "tests/system/sdk/live_options.h"
 #include "tests/unit/client/cpp/faulty_channel.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr int kModelWriters = 3;
@@ -75,8 +75,7 @@ Revision ChangeRandomKeys(const Kv& kv, Prng* prng, WriteModel* model) {
   }
   Txn txn;
   for (const auto& [key, value] : writes) {
-    value ? txn.Then(PutRequest{.key = key, .value = *value})
-          : txn.Then(DeleteRequest{.range = KeyRange::One(key)});
+    value ? txn.Then(PutRequest(key, *value)) : txn.Then(DeleteRequest(KeyRange::One(key)));
   }
   const Result<TxnResult> result = kv.Commit(txn);
   KEEL_CHECK(result.ok()) << result.status();
@@ -174,7 +173,7 @@ class UndoModel : public testing::Test {
         const Client client(LiveOptions());
         Prng prng(seed);
         for (turns_.acquire(); !is_over_; turns_.acquire()) {
-          ChangeRandomKeys(Kv(&client, {.prefix = kModelPrefix}), &prng, &model_);
+          ChangeRandomKeys(client.WithPrefix(kModelPrefix), &prng, &model_);
         }
       });
     }
@@ -209,8 +208,8 @@ class UndoModel : public testing::Test {
 TEST_F(UndoModel, AnUndoNeverLosesAWriteThatItDidNotAnnounce) {
   const Client plain(LiveOptions());
   const Client faulty(FaultyOptions());
-  const Kv kv(&plain, {.prefix = kModelPrefix});
-  const History history(&faulty, {.view = {.prefix = kModelPrefix}});
+  const Kv kv = plain.WithPrefix(kModelPrefix);
+  const History history(faulty.WithPrefix(kModelPrefix));
   Prng prng(100);
   std::vector<Revision> moments;
   std::vector<FinishedUndo> undos;
@@ -269,14 +268,14 @@ std::vector<Change> NewKeys(size_t count) {
 
 TEST(WriteChangesLive, StopsBeforeTheTransactionThatHasAConflict) {
   const Client client(LiveOptions());
-  const Kv kv(&client, {.prefix = "write-stop/"});
+  const Kv kv = client.WithPrefix("write-stop/");
   ASSERT_TRUE(kv.Put("1200", "theirs").ok());
   const WriteReport report = WriteChanges(kv, NewKeys(300));
   EXPECT_EQ(report.status.code(), Code::kAborted);
   EXPECT_EQ(report.written.size(), 128U);
   ASSERT_EQ(report.conflicts.size(), 1U);
   EXPECT_EQ(report.conflicts[0].before->value, "theirs");
-  EXPECT_EQ(kv.Get({.range = KeyRange::All(), .count_only = true})->count, 129U);
+  EXPECT_EQ(kv.Get(KeyRange::All(), {.count_only = true})->count, 129U);
 }
 
 TEST(WriteChangesLive, NamesTheChangesWhoseOutcomeIsUnknown) {
@@ -290,11 +289,11 @@ TEST(WriteChangesLive, NamesTheChangesWhoseOutcomeIsUnknown) {
     return std::make_unique<FaultyChannel>(std::move(tcp), executor, 1, chances, &counts);
   };
   const Client client(options);
-  const WriteReport report = WriteChanges(Kv(&client, {.prefix = "write-unknown/"}), NewKeys(300));
+  const WriteReport report = WriteChanges(client.WithPrefix("write-unknown/"), NewKeys(300));
   EXPECT_TRUE(IsOutcomeUnknown(report.status)) << report.status;
   EXPECT_EQ(report.unknown.size(), 128U);
   EXPECT_TRUE(report.written.empty());
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

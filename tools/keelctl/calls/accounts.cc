@@ -14,7 +14,7 @@ Status CreateRole(Calls& calls, const NewRole& role) {
   if (added.message().find("role name already exists") == std::string::npos)
     KEEL_RETURN_IF_ERROR(added);
   for (const auto* ranges : {&role.reads, &role.writes}) {
-    for (const client::KeyRange& range : *ranges) {
+    for (const keel::KeyRange& range : *ranges) {
       pb::AuthRoleGrantPermissionRequest grant;
       grant.set_name(role.name);
       grant.mutable_perm()->set_permtype(ranges == &role.reads ? authpb::Permission::READ

@@ -11,8 +11,8 @@ namespace keel::ctl {
 
 struct NewRole {
   std::string name;
-  std::vector<client::KeyRange> reads = {};
-  std::vector<client::KeyRange> writes = {};  // it may read these too
+  std::vector<keel::KeyRange> reads = {};
+  std::vector<keel::KeyRange> writes = {};  // it may read these too
 };
 // An existing role keeps its other permissions.
 Status CreateRole(Calls& calls, const NewRole& role);

@@ -20,10 +20,10 @@ namespace {
 constexpr size_t kBulkInFlightMax = 16;
 constexpr std::chrono::milliseconds kBulkPollInterval(20);
 // The writer retries a write for at least this long, which is longer than an election takes.
-constexpr client::Milliseconds kWaitTimeout(30'000);
+constexpr keel::Milliseconds kWaitTimeout(30'000);
 
-client::Options OptionsFor(const CallsOptions& options) {
-  client::Options out = ToClientOptions(options);
+keel::Options OptionsFor(const CallsOptions& options) {
+  keel::Options out = ToClientOptions(options);
   out.timeout = std::max(kWaitTimeout, out.timeout);
   return out;
 }
@@ -69,27 +69,26 @@ struct BulkWriter::State {
 
 BulkWriter::BulkWriter(const CallsOptions& options)
     : state_(std::make_unique<State>()),
-      client_(std::make_unique<client::Client>(OptionsFor(options))) {}
+      client_(std::make_unique<keel::Client>(OptionsFor(options))) {}
 
 BulkWriter::~BulkWriter() = default;
 
 void BulkWriter::Start(uint64_t number, std::shared_ptr<const api::TxnRequest> request, bool once) {
   std::string bytes = request->SerializeAsString();
   const std::string path(TxnMethodFor(*request));
-  const client::RawOptions options{.retry =
-                                       once ? client::Retry::kOnce : client::Retry::kIdempotent};
-  client::StartRaw(*client_, path, std::move(bytes), options,
-                   [this, number, request = std::move(request),
-                    once](const Result<std::string>& answer) mutable {
-                     if (once && client::IsOutcomeUnknown(answer.status())) {
-                       return Start(number, std::move(request), /*once=*/false);
-                     }
-                     OnAnswer(number, *request, answer.status());
-                   });
+  const keel::RawOptions options{.retry = once ? keel::Retry::kOnce : keel::Retry::kIdempotent};
+  keel::StartRaw(*client_, path, std::move(bytes), options,
+                 [this, number, request = std::move(request),
+                  once](const Result<std::string>& answer) mutable {
+                   if (once && keel::IsOutcomeUnknown(answer.status())) {
+                     return Start(number, std::move(request), /*once=*/false);
+                   }
+                   OnAnswer(number, *request, answer.status());
+                 });
 }
 
 void BulkWriter::OnAnswer(uint64_t number, const api::TxnRequest& request, Status status) {
-  if (client::IsTooLarge(status)) {
+  if (keel::IsTooLarge(status)) {
     const auto halves = SplitTooLarge(request, status);
     if (halves.ok()) {
       {

@@ -14,10 +14,6 @@
 #include "base/result.h"
 #include "tools/keelctl/calls/calls.h"
 
-namespace keel::client {
-class Client;
-}  // namespace keel::client
-
 namespace keel::ctl {
 
 class BulkWriter {
@@ -47,7 +43,7 @@ class BulkWriter {
 
   const std::unique_ptr<State> state_;
   // The client is destroyed first, because its callbacks use the state.
-  std::unique_ptr<client::Client> client_;
+  std::unique_ptr<keel::Client> client_;
 };
 
 }  // namespace keel::ctl

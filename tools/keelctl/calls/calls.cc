@@ -21,8 +21,8 @@ namespace {
 constexpr std::chrono::milliseconds kInterruptPollInterval(20);
 constexpr std::chrono::milliseconds kLeaderPollInterval(100);
 
-client::Target TargetAt(const std::string& endpoint) {
-  return endpoint.empty() ? client::Target::Any() : client::Target::At(endpoint);
+keel::Target TargetAt(const std::string& endpoint) {
+  return endpoint.empty() ? keel::Target::Any() : keel::Target::At(endpoint);
 }
 
 bool IsRead(std::string_view path, std::string_view request) {
@@ -37,7 +37,7 @@ bool IsRead(std::string_view path, std::string_view request) {
 }
 
 Status WithoutUnknownOutcome(const Status& status) {
-  if (!client::IsOutcomeUnknown(status)) return status;
+  if (!keel::IsOutcomeUnknown(status)) return status;
   return {status.code(), std::string(status.message().substr(status.message().find(": ") + 2))};
 }
 
@@ -50,8 +50,8 @@ Result<net::Address> ParseEndpoint(const std::string& endpoint, net::Address::Tl
   return address;
 }
 
-client::Options ToClientOptions(const CallsOptions& options) {
-  client::Options out;
+keel::Options ToClientOptions(const CallsOptions& options) {
+  keel::Options out;
   out.endpoints = options.endpoints;
   out.tls = options.tls;
   out.user = options.user;
@@ -59,7 +59,7 @@ client::Options ToClientOptions(const CallsOptions& options) {
   out.timeout = ToMilliseconds(options.command_timeout_us);
   out.connect_timeout = ToMilliseconds(options.dial_timeout_us);
   // The user's --command-timeout also says how long to wait for a cluster that is starting.
-  out.first_contact_timeout = client::Milliseconds(0);
+  out.first_contact_timeout = keel::Milliseconds(0);
   out.keepalive_interval = ToMilliseconds(options.keepalive_us);
   out.keepalive_timeout = ToMilliseconds(options.keepalive_timeout_us);
   // The advertised addresses of the members may be unreachable from this machine.
@@ -67,20 +67,20 @@ client::Options ToClientOptions(const CallsOptions& options) {
   return out;
 }
 
-std::unique_ptr<client::Client> MakeClientWithSession(const CallsOptions& options) {
-  client::Options out = ToClientOptions(options);
-  out.balance = client::Balance::kPickFirst;
+std::unique_ptr<keel::Client> MakeClientWithSession(const CallsOptions& options) {
+  keel::Options out = ToClientOptions(options);
+  out.balance = keel::Balance::kPickFirst;
   const interrupt::BlockedSignals blocked;
-  return std::make_unique<client::Client>(std::move(out));
+  return std::make_unique<keel::Client>(std::move(out));
 }
 
 Calls::Calls(CallsOptions options)
     : options_(std::move(options)), client_([this] {
-        client::Options out = ToClientOptions(options_);
-        out.balance = client::Balance::kPickFirst;
+        keel::Options out = ToClientOptions(options_);
+        out.balance = keel::Balance::kPickFirst;
         out.exactly_once = options_.exactly_once;
         const interrupt::BlockedSignals blocked;
-        return std::make_unique<client::Client>(std::move(out));
+        return std::make_unique<keel::Client>(std::move(out));
       }()) {}
 Calls::~Calls() = default;
 
@@ -94,12 +94,12 @@ Status Calls::CheckSettings() const {
 
 void Calls::Start(const std::string& endpoint, std::string_view method, std::string request,
                   const Limits& limits, std::function<void(Result<std::string>)> done) {
-  client::RawOptions options{
+  keel::RawOptions options{
       .target = TargetAt(endpoint),
-      .retry = limits.is_idempotent ? client::Retry::kIdempotent : client::Retry::kUnsent,
+      .retry = limits.is_idempotent ? keel::Retry::kIdempotent : keel::Retry::kUnsent,
       .timeout = ToMilliseconds(limits.timeout_us.value_or(options_.command_timeout_us))};
-  if (options_.exactly_once && method == method::kKeelTxn) options.retry = client::Retry::kOnce;
-  if (limits.is_read || method == method::kDescribeRelease) options.retry = client::Retry::kRead;
+  if (options_.exactly_once && method == method::kKeelTxn) options.retry = keel::Retry::kOnce;
+  if (limits.is_read || method == method::kDescribeRelease) options.retry = keel::Retry::kRead;
   // With Retry::kRead, these would wait for their timeout if no endpoint can be reached.
   if (IsRead(method, request)) {
     done = [done = std::move(done)](Result<std::string> reply) {
@@ -112,7 +112,7 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
   }
   if (!options_.note.empty())
     options.metadata.emplace_back("keel-note", net::PercentEncode(options_.note));
-  client::StartRaw(*client_, std::string(method), std::move(request), options, std::move(done));
+  keel::StartRaw(*client_, std::string(method), std::move(request), options, std::move(done));
 }
 
 Result<std::string> Calls::Await(const std::string& endpoint, std::string_view method,
@@ -147,12 +147,12 @@ Status Calls::Call(const std::string& endpoint, std::string_view method, const M
   return answer->ParseFromString(*bytes) ? Status() : Internal("the answer cannot be read");
 }
 
-Result<std::unique_ptr<client::RawStream>> Calls::Open(std::string_view method,
-                                                       const Metadata& metadata) {
+Result<std::unique_ptr<keel::RawStream>> Calls::Open(std::string_view method,
+                                                     const Metadata& metadata) {
   KEEL_RETURN_IF_ERROR(CheckSettings());
-  return std::make_unique<client::RawStream>(
+  return std::make_unique<keel::RawStream>(
       *client_, std::string(method),
-      client::RawOptions{.timeout = client::Milliseconds(0), .metadata = metadata});
+      keel::RawOptions{.timeout = keel::Milliseconds(0), .metadata = metadata});
 }
 
 Status Calls::AwaitLeader() {
@@ -169,7 +169,7 @@ Status Calls::AwaitLeader() {
   }
 }
 
-ReadOutcome ReadNext(client::RawStream* stream, google::protobuf::MessageLite* message,
+ReadOutcome ReadNext(keel::RawStream* stream, google::protobuf::MessageLite* message,
                      uint64_t timeout_us) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::microseconds(timeout_us);
   while (!stream->WaitUntilReadable(kInterruptPollInterval)) {

@@ -18,14 +18,12 @@
 #include <vector>
 
 #include "base/result.h"
-#include "keel/options.h"
+#include "keel/client.h"
 #include "net/io/tcp.h"
 
-// Only the commands that use more of libkeel include its headers, because those include Asio.
-namespace keel::client {
-class Client;
+namespace keel {
 class RawStream;
-}  // namespace keel::client
+}  // namespace keel
 
 namespace keel::ctl {
 
@@ -37,7 +35,7 @@ struct CallsOptions {
   uint64_t keepalive_timeout_us = 6'000'000;
   uint64_t command_timeout_us = 5'000'000;
   // For endpoints with https://, and, if it is set, for those without a scheme.
-  std::optional<client::TlsOptions> tls;
+  std::optional<keel::TlsOptions> tls;
   std::string user;
   std::string password;
   // Keel's own transactions go through a session, so they are repeated after a failure.
@@ -49,9 +47,9 @@ struct CallsOptions {
 // `default_tls` is set. The message of a failure begins with "endpoint: ".
 [[nodiscard]] Result<net::Address> ParseEndpoint(
     const std::string& endpoint, net::Address::Tls default_tls = net::Address::Tls::kOff);
-[[nodiscard]] client::Options ToClientOptions(const CallsOptions& options);
+[[nodiscard]] keel::Options ToClientOptions(const CallsOptions& options);
 // Unlike the client of Calls, this one has a session, so it repeats a write after a failure.
-[[nodiscard]] std::unique_ptr<client::Client> MakeClientWithSession(const CallsOptions& options);
+[[nodiscard]] std::unique_ptr<keel::Client> MakeClientWithSession(const CallsOptions& options);
 
 struct Limits {
   // Replaces the command's timeout; 0 means no timeout.
@@ -92,8 +90,8 @@ class Calls {
   void Start(const std::string& endpoint, std::string_view method, std::string request,
              const Limits& limits, std::function<void(Result<std::string>)> done);
   // Opens a stream to any member.
-  [[nodiscard]] Result<std::unique_ptr<client::RawStream>> Open(std::string_view method,
-                                                                const Metadata& metadata = {});
+  [[nodiscard]] Result<std::unique_ptr<keel::RawStream>> Open(std::string_view method,
+                                                              const Metadata& metadata = {});
 
   // Fails if an endpoint or a TLS file is invalid. Commands that ask all members call it first, so
   // that such a mistake does not look like an outage.
@@ -101,7 +99,7 @@ class Calls {
   // Waits until a member knows a leader. Commands that run without a timeout call it first, so that
   // they fail if the cluster is down.
   [[nodiscard]] Status AwaitLeader();
-  [[nodiscard]] const client::Client& client() const { return *client_; }
+  [[nodiscard]] const keel::Client& client() const { return *client_; }
 
   [[nodiscard]] const CallsOptions& options() const { return options_; }
 
@@ -112,13 +110,13 @@ class Calls {
                                           const Message& request, const Limits& limits);
 
   const CallsOptions options_;
-  const std::unique_ptr<client::Client> client_;
+  const std::unique_ptr<keel::Client> client_;
 };
 
 enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
 // Waits for the stream's next message; a timeout of 0 waits for ever.
-[[nodiscard]] ReadOutcome ReadNext(client::RawStream* stream,
-                                   google::protobuf::MessageLite* message, uint64_t timeout_us = 0);
+[[nodiscard]] ReadOutcome ReadNext(keel::RawStream* stream, google::protobuf::MessageLite* message,
+                                   uint64_t timeout_us = 0);
 
 // Returns the message for a failure on one line, in etcdctl's wording.
 [[nodiscard]] std::string DescribeFailure(const Status& status);

@@ -168,7 +168,7 @@ ExitCode CommandContext::Fail(const Status& status) const {
     words += ": no reply in time";
     if (leaderless != std::string_view::npos) words += status.message().substr(leaderless);
     words += " (run keelctl doctor to find out why)";
-    if (client::IsOutcomeUnknown(status)) {
+    if (keel::IsOutcomeUnknown(status)) {
       words +=
           "; the command may still take effect, and long work needs a longer --command-timeout";
     }

@@ -49,7 +49,7 @@ std::string VariableOf(std::string_view prefix, std::string_view flag) {
 
 // As in etcdctl, an endpoint without a scheme uses TLS if a TLS flag is set. The flag that skips
 // verification does not count.
-Result<std::optional<client::TlsOptions>> TlsOf(const FlagValues& values) {
+Result<std::optional<keel::TlsOptions>> TlsOf(const FlagValues& values) {
   if (!values.Text("discovery-srv").empty()) {
     return Unimplemented("--discovery-srv: SRV records are not supported; use --endpoints");
   }
@@ -66,11 +66,11 @@ Result<std::optional<client::TlsOptions>> TlsOf(const FlagValues& values) {
   has_tls = has_tls ||
             (skips && std::any_of(endpoints.begin(), endpoints.end(),
                                   [](const auto& each) { return each.starts_with("https://"); }));
-  if (!has_tls) return std::optional<client::TlsOptions>();
-  return std::optional(client::TlsOptions{.certificate_file = values.Text("cert"),
-                                          .key_file = values.Text("key"),
-                                          .trusted_ca_file = values.Text("cacert"),
-                                          .verifies_server = !skips});
+  if (!has_tls) return std::optional<keel::TlsOptions>();
+  return std::optional(keel::TlsOptions{.certificate_file = values.Text("cert"),
+                                        .key_file = values.Text("key"),
+                                        .trusted_ca_file = values.Text("cacert"),
+                                        .verifies_server = !skips});
 }
 
 }  // namespace

@@ -55,7 +55,7 @@ Status RefuseBrowser() {
 // Belongs to the client's I/O thread.
 class LocalConsole {
  public:
-  LocalConsole(client::Dispatcher* client, std::string user)
+  LocalConsole(keel::Dispatcher* client, std::string user)
       : loop_(&client->executor()),
         user_(std::move(user)),
         relay_(client),
@@ -156,7 +156,7 @@ ExitCode RunConsole(CommandContext& context) {
   if (!browser.empty()) directory = TempDirectory::Start("keel-console");
   if (const ExitCode code = CheckConsoleAccess(context); code != ExitCode::kSuccess) return code;
 
-  client::Dispatcher* const core = context.calls().client().core();
+  keel::Dispatcher* const core = context.calls().client().core();
   std::unique_ptr<LocalConsole> local;
   const Result<std::string> link = RunOn(&core->executor(), [&] {
     local = std::make_unique<LocalConsole>(core, context.UserName());

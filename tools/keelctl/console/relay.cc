@@ -23,28 +23,28 @@ constexpr const char* kRelayedServices[] = {
 // The pages wait this long for a reply.
 constexpr uint64_t kRelayTimeoutUs = 15'000'000;
 
-client::Route RelayRoute() { return {.kind = client::Route::Kind::kPreferLeader}; }
+keel::Route RelayRoute() { return {.kind = keel::Route::Kind::kPreferLeader}; }
 
-client::CallSpec MakeRelayedCall(std::string_view path) {
+keel::CallSpec MakeRelayedCall(std::string_view path) {
   return {.own_path = std::string(path),
           .route = RelayRoute(),
-          .retry = client::Retry::kUnsent,
+          .retry = keel::Retry::kUnsent,
           .timeout_us = kRelayTimeoutUs,
-          .length = client::Length::kLong};
+          .length = keel::Length::kLong};
 }
 
 // The pages recognise the errors of a member by their words, so libkeel's prefix is removed.
 Status RestoreMemberError(const Status& status) {
-  if (!client::IsOutcomeUnknown(status)) return status;
+  if (!keel::IsOutcomeUnknown(status)) return status;
   const std::string_view words = status.message();
   const Status inner(status.code(), std::string(words.substr(words.find(": ") + 2)));
-  return client::IsReplyOfMember(inner) ? inner : status;
+  return keel::IsReplyOfMember(inner) ? inner : status;
 }
 
 // One streaming call. All its requests come in one HTTP body, whose size limits them.
 class RelayedStream final : public net::CallHandler {
  public:
-  RelayedStream(client::Dispatcher* client, net::ServerCall call, std::string_view path)
+  RelayedStream(keel::Dispatcher* client, net::ServerCall call, std::string_view path)
       : client_(client), call_(call), path_(path) {}
   ~RelayedStream() override {
     if (stream_.channel == nullptr) return;
@@ -59,7 +59,7 @@ class RelayedStream final : public net::CallHandler {
 
   // Only a unary call renews an expired login, so one precedes the stream.
   void OnHalfClose() override {
-    client::CallSpec spec = MakeRelayedCall(method::kStatus);
+    keel::CallSpec spec = MakeRelayedCall(method::kStatus);
     spec.done = alive_.Guard([this](const Result<std::string>& reply) { Open(reply.status()); });
     client_->Submit(std::move(spec));
   }
@@ -76,10 +76,10 @@ class RelayedStream final : public net::CallHandler {
    public:
     explicit Observer(RelayedStream* owner) : owner_(owner), alive_(owner->alive_.Watch()) {}
 
-    void OnPartialMessage() override { NoteData(client::SilenceDetector::Message::kPartial); }
+    void OnPartialMessage() override { NoteData(keel::SilenceDetector::Message::kPartial); }
     net::Flow OnMessage(std::string_view message) override {
       if (alive_.expired()) return net::Flow::kMore;
-      NoteData(client::SilenceDetector::Message::kComplete);
+      NoteData(keel::SilenceDetector::Message::kComplete);
       owner_->held_reply_ = Payload::Of(std::string(message));
       return owner_->SendReplies();
     }
@@ -95,7 +95,7 @@ class RelayedStream final : public net::CallHandler {
     }
 
    private:
-    void NoteData(client::SilenceDetector::Message message) {
+    void NoteData(keel::SilenceDetector::Message message) {
       if (alive_.expired()) return;
       owner_->client_->silence_detector().OnStreamData(owner_->stream_.endpoint, message);
     }
@@ -137,10 +137,10 @@ class RelayedStream final : public net::CallHandler {
     return net::Flow::kMore;
   }
 
-  client::Dispatcher* const client_;
+  keel::Dispatcher* const client_;
   const net::ServerCall call_;
   const std::string path_;
-  client::Stream stream_;
+  keel::Stream stream_;
   std::deque<Payload> requests_;
   // While the browser has no room for this reply, the member's stream is paused.
   std::optional<Payload> held_reply_;
@@ -150,7 +150,7 @@ class RelayedStream final : public net::CallHandler {
 
 }  // namespace
 
-Relay::Relay(client::Dispatcher* client) : client_(client) {
+Relay::Relay(keel::Dispatcher* client) : client_(client) {
   const auto open_stream = [client](net::ServerCall call, const net::CallContext& context) {
     return std::make_unique<RelayedStream>(client, call, context.path);
   };
@@ -171,7 +171,7 @@ Relay::Relay(client::Dispatcher* client) : client_(client) {
 
 void Relay::Forward(net::ServerCall call, const net::CallContext& context,
                     std::string_view request) {
-  client::CallSpec spec = MakeRelayedCall(context.path);
+  keel::CallSpec spec = MakeRelayedCall(context.path);
   spec.request = request;
   // No other metadata is passed on: it holds the page's token, and could name another identity.
   if (const auto note = context.metadata.Find("keel-note")) {
@@ -179,7 +179,7 @@ void Relay::Forward(net::ServerCall call, const net::CallContext& context,
   }
   // The pages poll this method, so it finds a failed member or a new leader for all other calls.
   if (context.path == kGetCluster) {
-    spec.retry = client::Retry::kRead;
+    spec.retry = keel::Retry::kRead;
     client_->member_discovery().RefreshSoon();
   }
   spec.done = alive_.Guard([call](Result<std::string> reply) {

@@ -11,9 +11,9 @@
 #include "net/lifetime_token.h"
 #include "net/rpc/method_table.h"
 
-namespace keel::client {
+namespace keel {
 class Dispatcher;
-}  // namespace keel::client
+}  // namespace keel
 
 namespace keel::ctl {
 
@@ -21,7 +21,7 @@ inline constexpr std::string_view kGetCluster = "/keel.api.Console/GetCluster";
 
 class Relay {
  public:
-  explicit Relay(client::Dispatcher* client);
+  explicit Relay(keel::Dispatcher* client);
 
   // These methods check no secret, so no server may offer them directly.
   [[nodiscard]] const net::MethodTable& methods() const { return methods_; }
@@ -29,7 +29,7 @@ class Relay {
  private:
   void Forward(net::ServerCall call, const net::CallContext& context, std::string_view request);
 
-  client::Dispatcher* const client_;
+  keel::Dispatcher* const client_;
   net::MethodTable methods_;
   net::LifetimeToken alive_;
 };

@@ -72,7 +72,7 @@ class DemoCluster {
 
   std::string PortFlag() const { return "--port=" + Split(endpoints_[0], ':').back(); }
   const std::vector<std::string>& endpoints() const { return endpoints_; }
-  const client::Client& client() const { return *client_; }
+  const keel::Client& client() const { return *client_; }
   const std::string& directory() const { return directory_->directory(); }
   std::string archive() const { return directory() + "/archive"; }
 
@@ -82,7 +82,7 @@ class DemoCluster {
   std::array<int, 2> input_ = {-1, -1};  // the sandbox stops when this pipe is closed
   std::unique_ptr<Child> sandbox_;
   std::vector<std::string> endpoints_;
-  std::unique_ptr<client::Client> client_;
+  std::unique_ptr<keel::Client> client_;
 };
 
 Status DemoCluster::Start(const std::string& path) {
@@ -104,7 +104,7 @@ Status DemoCluster::Start(const std::string& path) {
     return output.starts_with("127.") && output.ends_with('\n');
   }));
   const interrupt::BlockedSignals blocked;
-  client_ = std::make_unique<client::Client>(client::Options{.endpoints = endpoints_});
+  client_ = std::make_unique<keel::Client>(keel::Options{.endpoints = endpoints_});
   return {};
 }
 
@@ -160,10 +160,9 @@ class Tour {
   }
   // Shows and runs lines of keelctl.
   Status Run(const std::vector<std::string>& lines);
-  Result<client::Header> ReadHeader() {
-    KEEL_ASSIGN_OR_RETURN(
-        const client::GetResult got,
-        client::Kv(&cluster_.client()).Get({.range = client::KeyRange::One("shop")}));
+  Result<keel::Header> ReadHeader() {
+    KEEL_ASSIGN_OR_RETURN(const keel::GetResult got,
+                          cluster_.client().Get(keel::KeyRange::One("shop")));
     return got.header;
   }
 
@@ -185,11 +184,11 @@ Status Tour::Run(const std::vector<std::string>& lines) {
 }
 
 Status Tour::Welcome() {
-  client::Txn txn;
+  keel::Txn txn;
   for (const auto& [key, value] : kShopKeys) {
-    txn.Then(client::PutRequest{.key = std::string(key), .value = std::string(value)});
+    txn.Then(keel::PutRequest(std::string(key), std::string(value)));
   }
-  KEEL_RETURN_IF_ERROR(client::Kv(&cluster_.client()).Commit(std::move(txn)).status());
+  KEEL_RETURN_IF_ERROR(cluster_.client().Commit(std::move(txn)).status());
   // The tour kills the leader, so the console is that of a follower.
   KEEL_ASSIGN_OR_RETURN(const std::string leader, cluster_.Run("leader"));
   console_ = "http://" + cluster_.endpoints()[leader == "n1" ? 1 : 0] + "/console";
@@ -207,7 +206,7 @@ Status Tour::Write() {
 
 Status Tour::Watch() {
   Say("The warehouse watches the orders, and hears of each new one at once.");
-  KEEL_ASSIGN_OR_RETURN(const client::Header header, ReadHeader());
+  KEEL_ASSIGN_OR_RETURN(const keel::Header header, ReadHeader());
   const std::string line =
       "watch --prefix shop/orders/ --rev " + std::to_string(header.revision.value() + 1);
   Echo(line + " &");
@@ -236,7 +235,7 @@ Status Tour::KillLeader() {
       terminal_.Paint(Colour::kCyan, "$ keel-sandbox " + cluster_.PortFlag() + " kill " + leader));
   const auto killed = std::chrono::steady_clock::now();
   KEEL_RETURN_IF_ERROR(cluster_.Run("kill " + leader).status());
-  KEEL_RETURN_IF_ERROR(client::Kv(&cluster_.client()).Put("shop/stock/coffee", "6").status());
+  KEEL_RETURN_IF_ERROR(cluster_.client().Put("shop/stock/coffee", "6").status());
   const auto pause = std::chrono::steady_clock::now() - killed;
   KEEL_ASSIGN_OR_RETURN(const std::string successor, cluster_.Run("leader"));
   Say(successor + " has taken over. The next write succeeded " +
@@ -247,7 +246,7 @@ Status Tour::KillLeader() {
 }
 
 Status Tour::Undo() {
-  KEEL_ASSIGN_OR_RETURN(const client::Header header, ReadHeader());
+  KEEL_ASSIGN_OR_RETURN(const keel::Header header, ReadHeader());
   const std::string good = std::to_string(header.revision.value());
   Say("At revision " + good + " all is well. Then a script goes wrong.");
   KEEL_RETURN_IF_ERROR(Run({"put shop/prices/teapot 0.24", "del shop/config/checkout"}));
@@ -257,24 +256,24 @@ Status Tour::Undo() {
 }
 
 Status Tour::Restore() {
-  KEEL_ASSIGN_OR_RETURN(const client::Header header, ReadHeader());
+  KEEL_ASSIGN_OR_RETURN(const keel::Header header, ReadHeader());
   {
     // Reading waits until the archive has the last write.
     KEEL_ASSIGN_OR_RETURN(
         const auto archive,
-        client::OpenArchive(&cluster_.client(), {.directory = cluster_.archive(),
-                                                 .work_directory = cluster_.directory()}));
+        keel::OpenArchive(cluster_.client(), {.directory = cluster_.archive(),
+                                              .work_directory = cluster_.directory()}));
     const Status archived = WaitInDemo("the archive", [&] {
-      return archive->Read(client::KeyRange::One("shop"), header.revision).ok();
+      return archive->Read(keel::KeyRange::One("shop"), header.revision).ok();
     });
     KEEL_RETURN_IF_ERROR(archived);
   }
   Say("Now the worst case: the tour kills all members and deletes their disks.\n"
       "Only the archive is left, to which the cluster has copied every write.");
-  KEEL_ASSIGN_OR_RETURN(const auto listed, client::Cluster(&cluster_.client()).List({}));
+  KEEL_ASSIGN_OR_RETURN(const auto listed, keel::Cluster(cluster_.client()).List({}));
   KEEL_RETURN_IF_ERROR(cluster_.Run("kill all").status());
   std::vector<std::string> peers;
-  for (const client::Member& member : listed.members) {
+  for (const keel::Member& member : listed.members) {
     peers.push_back(member.name + "=" + member.peer_urls.front());
     std::error_code error;
     std::filesystem::remove_all(cluster_.directory() + "/" + member.name, error);

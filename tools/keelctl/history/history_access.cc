@@ -33,16 +33,14 @@ Status HistoryAccess::Open() {
   client_ = MakeClientWithSession(options);
   if (!directory.empty()) {
     KEEL_ASSIGN_OR_RETURN(
-        archive_,
-        client::OpenArchive(client_.get(), {.directory = directory,
-                                            .key_file = context_->flags().Text("key-file"),
-                                            .work_directory = work_directory_->directory(),
-                                            .on_progress = [this] { return CountRead(1); }}));
+        archive_, keel::OpenArchive(*client_, {.directory = directory,
+                                               .key_file = context_->flags().Text("key-file"),
+                                               .work_directory = work_directory_->directory(),
+                                               .on_progress = [this] { return CountRead(1); }}));
   }
-  history_.emplace(client_.get(),
-                   client::HistoryOptions{.view = {.note = options.note},
-                                          .archive = archive_.get(),
-                                          .on_read = [this](size_t n) { return CountRead(n); }});
+  history_.emplace(client_->WithNote(options.note),
+                   keel::HistoryOptions{.archive = archive_.get(),
+                                        .on_read = [this](size_t n) { return CountRead(n); }});
   return {};
 }
 
@@ -56,7 +54,7 @@ bool HistoryAccess::CountRead(size_t count) {
   return !interrupt::StopRequested();
 }
 
-ExitCode HistoryAccess::Fail(const Status& status, const client::KeyRange& range) {
+ExitCode HistoryAccess::Fail(const Status& status, const keel::KeyRange& range) {
   EndProgress();
   if (status.code() == Code::kUnimplemented) {
     return context_->Fail(ExitCode::kError, status.message());
@@ -74,7 +72,7 @@ ExitCode HistoryAccess::Fail(const Status& status, const client::KeyRange& range
       words + ": choose a later moment, or add --archive with keeld's archive. " + kKeepHint);
 }
 
-std::string DescribeOrigin(const client::Origin& origin) {
+std::string DescribeOrigin(const keel::Origin& origin) {
   return "revision " + std::to_string(origin.revision.value()) +
          (origin.time_ms == 0 ? "" : ", " + FormatTimestamp(origin.time_ms)) +
          (origin.user.empty() ? "" : ", by " + Printable(origin.user)) +
@@ -97,7 +95,7 @@ ExitCode Confirm(const CommandContext& context, std::string_view question) {
 
 void WarnOfRelease(CommandContext& context, const std::string& key) {
   for (const std::string& outer : releases::ListOuterPrefixes(key + "/")) {
-    const auto release = client::Kv(&context.calls().client()).Get(releases::ReleaseKey(outer));
+    const auto release = context.calls().client().Get(releases::ReleaseKey(outer));
     if (!release.ok() || !release->has_value()) continue;
     const std::string prefix = Printable(outer);
     context.terminal().Note(("Warning: " + prefix)

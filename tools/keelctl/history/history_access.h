@@ -27,13 +27,13 @@ class HistoryAccess {
   static ExitCode Run(CommandContext& context,
                       ExitCode (*command)(CommandContext&, HistoryAccess&));
 
-  [[nodiscard]] const client::History& history() const { return *history_; }
-  [[nodiscard]] const client::Client& client() const { return *client_; }
+  [[nodiscard]] const keel::History& history() const { return *history_; }
+  [[nodiscard]] const keel::Client& client() const { return *client_; }
   [[nodiscard]] bool has_archive() const { return archive_ != nullptr; }
   // Removes the progress bar. Call it before printing.
   void EndProgress() { progress_.reset(); }
   // Prints the error; for a moment before the kept history, with the way to reach it.
-  ExitCode Fail(const Status& status, const client::KeyRange& range);
+  ExitCode Fail(const Status& status, const keel::KeyRange& range);
 
  private:
   explicit HistoryAccess(CommandContext* context) : context_(context) {}
@@ -42,15 +42,15 @@ class HistoryAccess {
 
   CommandContext* const context_;
   std::unique_ptr<TempDirectory> work_directory_;
-  std::unique_ptr<client::Client> client_;
-  std::unique_ptr<client::Archive> archive_;
-  std::optional<client::History> history_;
+  std::unique_ptr<keel::Client> client_;
+  std::unique_ptr<keel::Archive> archive_;
+  std::optional<keel::History> history_;
   std::optional<Progress> progress_;
   uint64_t read_ = 0;
 };
 
 // Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann: the note" without the unknown parts.
-[[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
+[[nodiscard]] std::string DescribeOrigin(const keel::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.
 [[nodiscard]] ExitCode Confirm(const CommandContext& context, std::string_view question);
 

@@ -29,12 +29,12 @@ constexpr ChangeWords kChangeWords[] = {{"+ ", Colour::kGreen, "create", " creat
                                         {"~ ", Colour::kYellow, "update", " changed"},
                                         {"- ", Colour::kRed, "delete", " deleted"}};
 
-size_t KindIndex(const client::Change& change) {
+size_t KindIndex(const keel::Change& change) {
   if (!change.after.has_value()) return static_cast<size_t>(ChangeKind::kDelete);
   return static_cast<size_t>(change.before.has_value() ? ChangeKind::kUpdate : ChangeKind::kCreate);
 }
 
-std::vector<std::string> ShownLines(const std::optional<client::KeyValue>& kv,
+std::vector<std::string> ShownLines(const std::optional<keel::KeyValue>& kv,
                                     bool shows_last_newline) {
   if (!kv.has_value()) return {};
   std::string_view value = kv->value;
@@ -50,7 +50,7 @@ std::vector<std::string> ShownLines(const std::optional<client::KeyValue>& kv,
   return lines;
 }
 
-std::string ValueDiffText(const Terminal& terminal, const client::Change& change) {
+std::string ValueDiffText(const Terminal& terminal, const keel::Change& change) {
   const bool endings_differ =
       change.before.has_value() && change.after.has_value() &&
       change.before->value.ends_with('\n') != change.after->value.ends_with('\n');
@@ -81,29 +81,29 @@ std::string ValueDiffText(const Terminal& terminal, const client::Change& change
   return text;
 }
 
-std::string LeaseNote(const client::Change& change) {
-  const auto name = [](const client::KeyValue& kv) {
+std::string LeaseNote(const keel::Change& change) {
+  const auto name = [](const keel::KeyValue& kv) {
     return kv.lease.IsNone() ? "none" : Hex(kv.lease.value(), 16);
   };
-  const client::KeyValue& last = change.after.has_value() ? *change.after : *change.before;
+  const keel::KeyValue& last = change.after.has_value() ? *change.after : *change.before;
   if (change.before.has_value() && change.before->lease != last.lease) {
     return "lease " + name(*change.before) + " -> " + name(last);
   }
   return last.lease.IsNone() ? "" : "lease " + name(last);
 }
 
-std::string DeadlineNote(const client::Change& change) {
-  const auto name = [](const client::KeyValue& kv) {
+std::string DeadlineNote(const keel::Change& change) {
+  const auto name = [](const keel::KeyValue& kv) {
     return kv.expires_at_ms == 0 ? "none" : FormatTimestamp(kv.expires_at_ms);
   };
-  const client::KeyValue& last = change.after.has_value() ? *change.after : *change.before;
+  const keel::KeyValue& last = change.after.has_value() ? *change.after : *change.before;
   if (change.before.has_value() && change.before->expires_at_ms != last.expires_at_ms) {
     return "deadline " + name(*change.before) + " -> " + name(last);
   }
   return last.expires_at_ms == 0 ? "" : "deadline " + name(last);
 }
 
-std::string VersionJson(const client::KeyValue& kv) {
+std::string VersionJson(const keel::KeyValue& kv) {
   JsonObject json;
   json.Unsigned("create_revision", kv.create_revision.value())
       .Unsigned("mod_revision", kv.mod_revision.value())
@@ -124,7 +124,7 @@ std::string Printable(std::string_view text) {
   return quoted.size() == text.size() + harmless + 2 ? std::string(text) : quoted;
 }
 
-std::string KeyLine(const Terminal& terminal, const client::Change& change, std::string_view note) {
+std::string KeyLine(const Terminal& terminal, const keel::Change& change, std::string_view note) {
   if (!change.before.has_value() && !change.after.has_value()) return "";
   const ChangeWords& words = kChangeWords[KindIndex(change)];
   std::string text = terminal.Paint(words.colour, std::string(words.sign)) +
@@ -135,20 +135,19 @@ std::string KeyLine(const Terminal& terminal, const client::Change& change, std:
   return text + "\n";
 }
 
-std::string DiffText(const Terminal& terminal, const client::Change& change,
-                     std::string_view note) {
+std::string DiffText(const Terminal& terminal, const keel::Change& change, std::string_view note) {
   return KeyLine(terminal, change, note) + ValueDiffText(terminal, change);
 }
 
-std::string DiffText(const Terminal& terminal, std::span<const client::Change> changes) {
+std::string DiffText(const Terminal& terminal, std::span<const keel::Change> changes) {
   std::string text;
-  for (const client::Change& change : changes) text += DiffText(terminal, change);
+  for (const keel::Change& change : changes) text += DiffText(terminal, change);
   return text;
 }
 
-std::string CountChanges(std::span<const client::Change> changes) {
+std::string CountChanges(std::span<const keel::Change> changes) {
   size_t counts[std::size(kChangeWords)] = {};
-  for (const client::Change& change : changes) ++counts[KindIndex(change)];
+  for (const keel::Change& change : changes) ++counts[KindIndex(change)];
   std::vector<std::string> parts;
   for (size_t i = 0; i < std::size(kChangeWords); ++i) {
     if (counts[i] > 0) parts.push_back(std::to_string(counts[i]).append(kChangeWords[i].past));
@@ -156,7 +155,7 @@ std::string CountChanges(std::span<const client::Change> changes) {
   return parts.empty() ? "no changes" : Join(parts, ", ");
 }
 
-JsonObject ChangeJson(const client::Change& change) {
+JsonObject ChangeJson(const keel::Change& change) {
   JsonObject json;
   json.Text("key", EncodePaddedBase64(change.key))
       .Text("type", kChangeWords[KindIndex(change)].json);
@@ -165,9 +164,9 @@ JsonObject ChangeJson(const client::Change& change) {
   return json;
 }
 
-std::string ChangesJson(std::span<const client::Change> changes) {
+std::string ChangesJson(std::span<const keel::Change> changes) {
   JsonArray json;
-  for (const client::Change& change : changes) json.Add(ChangeJson(change).End());
+  for (const keel::Change& change : changes) json.Add(ChangeJson(change).End());
   return json.End();
 }
 

@@ -25,19 +25,18 @@ namespace keel::ctl {
 [[nodiscard]] std::string Printable(std::string_view text);
 
 // Returns a line with the key and the note. The colours are the terminal's.
-[[nodiscard]] std::string KeyLine(const Terminal& terminal, const client::Change& change,
+[[nodiscard]] std::string KeyLine(const Terminal& terminal, const keel::Change& change,
                                   std::string_view note = "");
 // Returns that line, and then the lines of the value that differ, with a little context.
-[[nodiscard]] std::string DiffText(const Terminal& terminal, const client::Change& change,
+[[nodiscard]] std::string DiffText(const Terminal& terminal, const keel::Change& change,
                                    std::string_view note = "");
-[[nodiscard]] std::string DiffText(const Terminal& terminal,
-                                   std::span<const client::Change> changes);
+[[nodiscard]] std::string DiffText(const Terminal& terminal, std::span<const keel::Change> changes);
 // Returns "2 created, 1 changed, 3 deleted" without the zeros, or "no changes".
-[[nodiscard]] std::string CountChanges(std::span<const client::Change> changes);
+[[nodiscard]] std::string CountChanges(std::span<const keel::Change> changes);
 
 // Returns {"key":…,"type":"create|update|delete","before":{…},"after":{…}}. Keys and values are
 // base64, and both sides have the other fields of `get -w json`. An absent side is left out.
-[[nodiscard]] JsonObject ChangeJson(const client::Change& change);
-[[nodiscard]] std::string ChangesJson(std::span<const client::Change> changes);
+[[nodiscard]] JsonObject ChangeJson(const keel::Change& change);
+[[nodiscard]] std::string ChangesJson(std::span<const keel::Change> changes);
 
 }  // namespace keel::ctl

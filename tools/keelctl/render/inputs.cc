@@ -21,21 +21,20 @@ Status NotInCache(const std::string& key) {
 
 }  // namespace
 
-Result<const client::Resolver*> ServiceLists::Find(const std::string& name,
-                                                   client::Milliseconds timeout) {
+Result<const keel::Resolver*> ServiceLists::Find(const std::string& name,
+                                                 keel::Milliseconds timeout) {
   // A signal cannot interrupt Resolve, so a long wait consists of several short ones.
-  for (client::Milliseconds left = timeout; !resolvers_.contains(name);
-       left -= client::kStartTimeout) {
+  for (keel::Milliseconds left = timeout; !resolvers_.contains(name); left -= keel::kStartTimeout) {
     const interrupt::BlockedSignals blocked_in_new_thread;
     if (interrupt::StopRequested()) return Cancelled("interrupted");
-    Result<client::Resolver> resolver = client::Resolver::Resolve(
-        client_, name,
-        {.cache_directory = cache_directory_,
-         .on_change = [this](const auto& /*list*/) { has_changed_ = true; },
-         .start_timeout = std::min(left, client::kStartTimeout)});
+    Result<keel::Resolver> resolver =
+        keel::Resolver::Resolve(*client_, name,
+                                {.cache_directory = cache_directory_,
+                                 .on_change = [this](const auto& /*list*/) { has_changed_ = true; },
+                                 .start_timeout = std::min(left, keel::kStartTimeout)});
     if (resolver.ok()) {
       resolvers_.emplace(name, *std::move(resolver));
-    } else if (left <= client::kStartTimeout || client::IsLastingFailure(resolver.status())) {
+    } else if (left <= keel::kStartTimeout || keel::IsLastingFailure(resolver.status())) {
       return resolver.status();
     }
   }
@@ -53,7 +52,7 @@ bool RenderInputs::IsInConfig(const std::string& key) const {
 
 Result<std::optional<std::string>> RenderInputs::Get(const std::string& key) {
   if (IsInConfig(key)) {
-    const client::ConfigValues& values = options_.config->values;
+    const keel::ConfigValues& values = options_.config->values;
     const auto found = values.find(key.substr(options_.prefix.size()));
     return found == values.end() ? std::nullopt : std::optional(found->second);
   }
@@ -63,11 +62,10 @@ Result<std::optional<std::string>> RenderInputs::Get(const std::string& key) {
   return value;
 }
 
-Result<client::ConfigValues> RenderInputs::List(const std::string& prefix) {
-  const client::ConfigValues& config = options_.config->values;
-  if (IsInConfig(prefix))
-    return client::EntriesUnder(config, prefix.substr(options_.prefix.size()));
-  Result<client::ConfigValues> keys = ListOthers(prefix);
+Result<keel::ConfigValues> RenderInputs::List(const std::string& prefix) {
+  const keel::ConfigValues& config = options_.config->values;
+  if (IsInConfig(prefix)) return keel::EntriesUnder(config, prefix.substr(options_.prefix.size()));
+  Result<keel::ConfigValues> keys = ListOthers(prefix);
   if (!keys.ok()) return NoteFailure(keys.status());
   std::erase_if(*keys, [&](const auto& entry) { return IsInConfig(prefix + entry.first); });
   read_[kCachedList + prefix] = "";
@@ -87,35 +85,35 @@ Result<std::optional<std::string>> RenderInputs::GetOther(const std::string& key
   return NotInCache(key);
 }
 
-Result<client::ConfigValues> RenderInputs::ListOthers(const std::string& prefix) const {
+Result<keel::ConfigValues> RenderInputs::ListOthers(const std::string& prefix) const {
   if (options_.snapshot != nullptr) return options_.snapshot->List(prefix);
   if (!options_.cached->contains(kCachedList + prefix)) return NotInCache(prefix);
-  return client::EntriesUnder(*options_.cached, kCachedKey + prefix);
+  return keel::EntriesUnder(*options_.cached, kCachedKey + prefix);
 }
 
-Result<std::vector<client::ServiceInstance>> RenderInputs::ListInstances(const std::string& name) {
-  Result<std::vector<client::ServiceInstance>> instances = FindInstances(name);
+Result<std::vector<keel::ServiceInstance>> RenderInputs::ListInstances(const std::string& name) {
+  Result<std::vector<keel::ServiceInstance>> instances = FindInstances(name);
   if (!instances.ok()) return NoteFailure(instances.status());
   const std::string mark = kCachedService + name + "/";
   read_[mark] = "";
-  for (const client::ServiceInstance& instance : *instances)
+  for (const keel::ServiceInstance& instance : *instances)
     read_[mark + instance.address] = instance.Encode();
   return instances;
 }
 
-Result<std::vector<client::ServiceInstance>> RenderInputs::FindInstances(
+Result<std::vector<keel::ServiceInstance>> RenderInputs::FindInstances(
     const std::string& name) const {
   if (options_.uses_cached_lists) {
     const std::string mark = kCachedService + name + "/";
-    if (!options_.cached->contains(mark)) return NotInCache(client::kServicesPrefix + name + "/");
-    std::vector<client::ServiceInstance> instances;
-    for (const auto& [address, value] : client::EntriesUnder(*options_.cached, mark)) {
-      if (auto instance = client::ServiceInstance::Parse(value))
+    if (!options_.cached->contains(mark)) return NotInCache(keel::kServicesPrefix + name + "/");
+    std::vector<keel::ServiceInstance> instances;
+    for (const auto& [address, value] : keel::EntriesUnder(*options_.cached, mark)) {
+      if (auto instance = keel::ServiceInstance::Parse(value))
         instances.push_back(*std::move(instance));
     }
     return instances;
   }
-  KEEL_ASSIGN_OR_RETURN(const client::Resolver* const resolver,
+  KEEL_ASSIGN_OR_RETURN(const keel::Resolver* const resolver,
                         options_.services->Find(name, options_.service_timeout));
   if (options_.needs_fresh_lists && resolver->is_stale()) {
     return Unavailable("the cluster is unavailable, so the list of the service " + Quote(name) +

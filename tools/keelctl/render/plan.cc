@@ -36,7 +36,7 @@ Status ReadServiceTargets(const FlagValues& flags, RenderPlan* plan) {
   for (size_t i = 0; i < services.size(); ++i) {
     KEEL_ASSIGN_OR_RETURN(RenderTarget target, ReadRenderTarget(services[i]));
     for (const std::string& name : Split(target.source, ','))
-      KEEL_RETURN_IF_ERROR(client::CheckServiceName(name));
+      KEEL_RETURN_IF_ERROR(keel::CheckServiceName(name));
     KEEL_ASSIGN_OR_RETURN(
         target.format, ServiceFormat::Parse(formats.empty() ? flags.Text("format") : formats[i]));
     plan->targets.push_back(std::move(target));
@@ -50,12 +50,12 @@ Status ReadRenderInstance(const FlagValues& flags, RenderPlan* plan) {
     return InvalidArgument("--instance and --label are for releases: add --prefix PREFIX");
   }
   plan->prefix = AsDirectory(flags.Text("prefix"));
-  KEEL_RETURN_IF_ERROR(client::CheckConfigPrefix(plan->prefix));
-  client::Instance instance{.name = flags.Text("instance")};
+  KEEL_RETURN_IF_ERROR(keel::CheckConfigPrefix(plan->prefix));
+  keel::Instance instance{.name = flags.Text("instance")};
   for (const std::string& label : flags.All("label")) {
-    KEEL_RETURN_IF_ERROR(client::AddLabels(label, &instance.labels));
+    KEEL_RETURN_IF_ERROR(keel::AddLabels(label, &instance.labels));
   }
-  KEEL_ASSIGN_OR_RETURN(plan->instance, client::CompleteInstance(std::move(instance)));
+  KEEL_ASSIGN_OR_RETURN(plan->instance, keel::CompleteInstance(std::move(instance)));
   return {};
 }
 
@@ -65,7 +65,7 @@ Result<std::vector<std::string>> ReadVariables(const std::vector<std::string>& p
                                                RenderInputs* inputs) {
   std::map<std::string, std::string> values;
   for (const std::string& prefix : prefixes) {
-    KEEL_ASSIGN_OR_RETURN(const client::ConfigValues keys, inputs->List(AsDirectory(prefix)));
+    KEEL_ASSIGN_OR_RETURN(const keel::ConfigValues keys, inputs->List(AsDirectory(prefix)));
     std::map<std::string, std::string> key_by_name;
     for (const auto& [rest, value] : keys) {
       const std::string key = Quote(AsDirectory(prefix) + rest);

@@ -30,7 +30,7 @@ struct RenderPlan {
   std::vector<std::string> variable_prefixes;
   // The config whose releases this instance follows; empty without --prefix.
   std::string prefix;
-  client::Instance instance;
+  keel::Instance instance;
 };
 
 // The texts of all files, and the variables of the program.

@@ -53,7 +53,7 @@ bool IsDnsName(std::string_view host) {
   return !host.empty() && host.size() <= 253 && std::ranges::all_of(Split(host, '.'), is_label);
 }
 
-FormatFields FieldsOfInstance(const std::string& service, const client::ServiceInstance& instance) {
+FormatFields FieldsOfInstance(const std::string& service, const keel::ServiceInstance& instance) {
   const std::string& address = instance.address;
   // HAProxy allows no brackets in the name of a server.
   std::string id = address;
@@ -123,9 +123,9 @@ Result<ServiceFormat> ServiceFormat::Parse(std::string_view text) {
 }
 
 std::string ServiceFormat::Format(const std::string& service,
-                                  std::vector<client::ServiceInstance> instances,
+                                  std::vector<keel::ServiceInstance> instances,
                                   std::set<std::string>* warnings) const {
-  std::erase_if(instances, [&](const client::ServiceInstance& instance) {
+  std::erase_if(instances, [&](const keel::ServiceInstance& instance) {
     if (IsHostAndPort(instance.address) &&
         (!needs_ip_ || NormaliseIp(HostOfInstance(instance.address)).has_value())) {
       return instance.weight == 0;
@@ -137,8 +137,8 @@ std::string ServiceFormat::Format(const std::string& service,
   });
   // All weights shrink by the same factor, so that the instances keep their shares.
   int largest = kFormattedWeightMax;
-  for (const client::ServiceInstance& each : instances) largest = std::max(largest, each.weight);
-  for (client::ServiceInstance& each : instances)
+  for (const keel::ServiceInstance& each : instances) largest = std::max(largest, each.weight);
+  for (keel::ServiceInstance& each : instances)
     each.weight = std::max(1, each.weight * kFormattedWeightMax / largest);
 
   std::string text;
@@ -147,7 +147,7 @@ std::string ServiceFormat::Format(const std::string& service,
       text += FillInFields(line.parts, {{"service", service}});
       continue;
     }
-    for (const client::ServiceInstance& instance : instances)
+    for (const keel::ServiceInstance& instance : instances)
       text += FillInFields(line.parts, FieldsOfInstance(service, instance));
   }
   return text;

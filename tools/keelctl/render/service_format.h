@@ -28,7 +28,7 @@ class ServiceFormat {
   // Writes a line that has a field of an instance once for each instance, and any other line once.
   // Leaves out instances with the weight 0, and with a warning those whose address does not fit.
   [[nodiscard]] std::string Format(const std::string& service,
-                                   std::vector<client::ServiceInstance> instances,
+                                   std::vector<keel::ServiceInstance> instances,
                                    std::set<std::string>* warnings) const;
 
  private:

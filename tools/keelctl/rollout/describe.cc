@@ -11,14 +11,14 @@
 
 namespace keel::ctl {
 
-Result<std::vector<releases::InstanceReport>> ReadReports(const client::Client& client,
+Result<std::vector<releases::InstanceReport>> ReadReports(const keel::Client& client,
                                                           const std::string& prefix) {
   constexpr uint64_t kPageKeys = 2'000;
-  const auto range = client::KeyRange::Prefix(prefix.empty() ? releases::kInstancesPrefix
-                                                             : releases::ReportsPrefix(prefix));
+  const auto range = keel::KeyRange::Prefix(prefix.empty() ? releases::kInstancesPrefix
+                                                           : releases::ReportsPrefix(prefix));
   std::vector<releases::InstanceReport> reports;
-  client::Pages pages = client::Kv(&client).List({.range = range}, kPageKeys);
-  for (const client::KeyValue& kv : pages) {
+  keel::Pages pages = client.List(range, kPageKeys);
+  for (const keel::KeyValue& kv : pages) {
     std::optional<releases::InstanceReport> report = releases::InstanceReport::Parse(kv.value);
     if (report.has_value() && kv.key.starts_with(releases::ReportsPrefix(report->prefix)) &&
         (prefix.empty() || report->prefix == prefix)) {
@@ -32,12 +32,12 @@ Result<std::vector<releases::InstanceReport>> ReadReports(const client::Client& 
   return reports;
 }
 
-std::vector<client::Change> ToChanges(
+std::vector<keel::Change> ToChanges(
     const std::string& prefix,
     const google::protobuf::RepeatedPtrField<api::ConfigChange>& changes) {
-  std::vector<client::Change> converted;
+  std::vector<keel::Change> converted;
   for (const api::ConfigChange& change : changes) {
-    client::Change& added = converted.emplace_back(client::Change{.key = prefix + change.name()});
+    keel::Change& added = converted.emplace_back(keel::Change{.key = prefix + change.name()});
     if (change.has_before()) added.before = {.key = added.key, .value = change.before()};
     if (change.has_after()) added.after = {.key = added.key, .value = change.after()};
   }

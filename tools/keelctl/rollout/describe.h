@@ -10,19 +10,16 @@
 #include "api/releases/records.h"
 #include "base/result.h"
 #include "keel/changes.h"
+#include "keel/client.h"
 #include "tools/keelctl/output/json.h"
-
-namespace keel::client {
-class Client;
-}
 
 namespace keel::ctl {
 
 // Without a prefix, it returns the reports on all configs. They are sorted by prefix and name.
-[[nodiscard]] Result<std::vector<releases::InstanceReport>> ReadReports(
-    const client::Client& client, const std::string& prefix);
+[[nodiscard]] Result<std::vector<releases::InstanceReport>> ReadReports(const keel::Client& client,
+                                                                        const std::string& prefix);
 
-[[nodiscard]] std::vector<client::Change> ToChanges(
+[[nodiscard]] std::vector<keel::Change> ToChanges(
     const std::string& prefix,
     const google::protobuf::RepeatedPtrField<api::ConfigChange>& changes);
 [[nodiscard]] std::vector<releases::Release::Target> ToTargets(

@@ -399,7 +399,7 @@ std::string Host::DescribeUse() const {
 }
 
 CallsOptions OptionsAt(const CommandContext& context, const std::string& url,
-                       client::TlsOptions tls) {
+                       keel::TlsOptions tls) {
   const CallsOptions& given = context.settings().calls;
   return {.endpoints = {url},
           .dial_timeout_us = given.dial_timeout_us,

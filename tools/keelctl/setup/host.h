@@ -108,7 +108,7 @@ class Host {
 
 // Returns options with the command's timeouts, and without the credentials of any profile.
 [[nodiscard]] CallsOptions OptionsAt(const CommandContext& context, const std::string& url,
-                                     client::TlsOptions tls);
+                                     keel::TlsOptions tls);
 // Anybody on the network may have sent the reply.
 [[nodiscard]] Result<api::GetCaResponse> FetchUnverifiedCa(const CommandContext& context,
                                                            const std::string& url);

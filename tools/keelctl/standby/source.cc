@@ -29,14 +29,14 @@ constexpr Limits kImpatient = {.timeout_us = 3'000'000, .is_idempotent = true};
 Result<std::string> FindChangedKey(Calls& calls, Revision at) {
   constexpr std::chrono::seconds kEventWait(2);
   if (at == Revision(1)) return std::string("health");
-  client::Watcher watcher(&calls.client(), {.range = client::KeyRange::Prefix(""), .start = at});
+  keel::Watcher watcher(calls.client(), {.range = keel::KeyRange::Prefix(""), .start = at});
   KEEL_ASSIGN_OR_RETURN(const auto batch, watcher.NextFor(kEventWait));
   return batch.has_value() && !batch->events.empty() ? batch->events.front().kv.key : "health";
 }
 
-kv::KeyValue ToChange(client::Event event) {
-  client::KeyValue& from = event.kv;
-  if (event.kind == client::Event::Kind::kDelete) {
+kv::KeyValue ToChange(keel::Event event) {
+  keel::KeyValue& from = event.kv;
+  if (event.kind == keel::Event::Kind::kDelete) {
     return {.key = std::move(from.key), .mod = from.mod_revision};
   }
   return {.key = std::move(from.key),
@@ -110,8 +110,8 @@ Result<Source::Head> Source::ReadHead() {
 
 Result<kv::SourceUpdate> Source::ReadChanges(Revision next) {
   if (!watcher_.has_value() || watched_.Next() != next) {
-    watcher_.emplace(&calls_.client(),
-                     client::WatchRequest{.range = client::KeyRange::Prefix(""), .start = next});
+    watcher_.emplace(calls_.client(),
+                     keel::WatchRequest{.range = keel::KeyRange::Prefix(""), .start = next});
     watched_ = next.Prev();
   }
   kv::SourceUpdate update;
@@ -120,7 +120,7 @@ Result<kv::SourceUpdate> Source::ReadChanges(Revision next) {
     if (!batch.ok()) {
       watcher_.reset();
       // The copier then compares the clusters, as after any lost connection.
-      if (client::ErrorKindOf(batch.status()) == client::ErrorKind::kClusterChanged) {
+      if (keel::ErrorKindOf(batch.status()) == keel::ErrorKind::kClusterChanged) {
         return Unavailable("the watch was interrupted");
       }
       return batch.status();
@@ -130,7 +130,7 @@ Result<kv::SourceUpdate> Source::ReadChanges(Revision next) {
     if (!batch->has_value() && bytes == 0 && !is_etcd_) watcher_->RequestProgress();
     if (!batch->has_value()) break;
     if ((*batch)->events.empty()) watched_ = std::max(watched_, (*batch)->header.revision);
-    for (client::Event& event : (*batch)->events) {
+    for (keel::Event& event : (*batch)->events) {
       watched_ = event.kv.mod_revision;
       bytes += sizeof(kv::KeyValue) + event.kv.key.size() + event.kv.value.size();
       update.changes.push_back(ToChange(std::move(event)));

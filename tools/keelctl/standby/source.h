@@ -84,7 +84,7 @@ class Source {
   bool is_etcd_ = false;
   PosixFileSystem files_;
   net::SystemClock clock_;
-  std::optional<client::Watcher> watcher_;
+  std::optional<keel::Watcher> watcher_;
   Revision watched_;  // the last revision that the watcher has returned
 };
 

@@ -9,23 +9,24 @@
 #include <memory>
 #include <string>
 
+#include "keel/client.h"
 #include "keel/history.h"
 
-namespace keel::client {
+namespace keel {
 
 struct ArchiveOptions {
-  std::string directory;  // keeld's --archive, or the archive of one cluster in it
-  std::string key_file;   // empty if the archive is not encrypted
+  std::string directory = {};  // keeld's --archive, or the archive of one cluster in it
+  std::string key_file = {};   // empty if the archive is not encrypted
   // An existing directory for this reader alone. It gets a copy of the whole store, not encrypted,
   // until the reader is destroyed.
-  std::string work_directory;
+  std::string work_directory = {};
   // Called regularly. If it returns false, the work ends with CANCELLED.
-  std::function<bool()> on_progress;
+  std::function<bool()> on_progress = {};
 };
 
 // Reads only the key file; errors of the archive appear when it is first needed. The archive must
 // be that of the client's cluster, and the client must outlive the result.
-[[nodiscard]] Result<std::unique_ptr<Archive>> OpenArchive(const Client* client,
+[[nodiscard]] Result<std::unique_ptr<Archive>> OpenArchive(const Client& client,
                                                            ArchiveOptions options);
 
-}  // namespace keel::client
+}  // namespace keel

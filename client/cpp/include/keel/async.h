@@ -1,28 +1,31 @@
-// Asynchronous operations: the caller waits for the result or passes an Asio completion token.
+// Every operation either waits for its result, or takes an Asio completion token.
 //
-// Every operation has two forms. `kv.Put(request)` waits and returns the result; on the client's
-// I/O thread it fails with FAILED_PRECONDITION. With keel/asio.h, `kv.Put(request, token)` takes a
-// completion token: a callback, boost::asio::use_future, use_awaitable, deferred, ... The handler
-// gets one argument, a Result<T> or a Status; operations throw no exceptions. A handler runs on its
-// associated executor or, if it has none, on the I/O thread, where it must not block. The caller
-// can cancel an operation through the handler's cancellation slot. The operation then ends with
-// CANCELLED, but a write that was already sent may still take effect.
+// `kv.Put("a", "1")` waits and returns the result; on the client's I/O thread it fails with
+// FAILED_PRECONDITION. With keel/asio.h, the last argument may be a token: a callback,
+// boost::asio::use_awaitable, use_future, deferred, or keel::kOrThrow. The handler gets the same
+// result. It runs on its associated executor or, if it has none, on the I/O thread, where it must
+// not block. Its cancellation slot ends the operation with CANCELLED, but a write that was already
+// sent may still take effect. An operation copies its arguments, except for a Transaction.
 //
-// g++ 12 has a bug: it destroys the members of a braced request twice if the request is written
-// inside a co_await expression. Store such a request in a variable first, or use the overloads that
-// take strings.
+// In an expression with co_await, g++ 12 destroys the members of a braced struct and the captures
+// of a lambda twice. So each argument of an operation either has a constructor, or has nothing to
+// destroy. CheckTemporary() refuses the rest, such as a temporary row.
 #pragma once
 
+#include <concepts>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <type_traits>
 #include <utility>
 
-#include "base/mutex.h"
 #include "base/once_callback.h"
 #include "base/status.h"
 
-namespace keel::client {
+namespace keel {
+
+// The default token, with which an operation waits and returns its result.
+struct Blocking {};
 
 // Receives the result of one operation. It is called once, from any thread, or it is destroyed
 // without a call when its client is destroyed.
@@ -49,74 +52,102 @@ struct Operation {
   Dispatcher* core = nullptr;
   uint64_t number = 0;
   // If set, Cancel() cancels this object instead of call `number` of `core`.
-  std::shared_ptr<Cancellable> instead;
+  std::shared_ptr<Cancellable> instead = {};
 
   void Cancel() const;
 };
 
 namespace internal {
 
+template <class Token>
+concept IsBlocking = std::same_as<std::remove_cvref_t<Token>, Blocking>;
+// Lets a token take the place of an optional argument.
+template <class Token, class Argument>
+concept TokenInsteadOf = !std::convertible_to<Token, Argument>;
+
+// keel/asio.h defines this. Its parameter only delays the lookup until an operation is used.
+template <class Any>
+struct AsioCalls;
+template <class Any>
+concept HasAsio = requires { sizeof(AsioCalls<Any>); };
+
+template <class Token>
+struct AsioFor {
+  static_assert(
+      HasAsio<Token>,
+      "the last argument is taken as a completion token: for that, include <keel/asio.h>");
+  using Calls = AsioCalls<Token>;
+};
+
+#if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 13
+inline constexpr bool kDestroysTemporariesTwice = true;
+#else
+inline constexpr bool kDestroysTemporariesTwice = false;
+#endif
+
+// `Argument` is deduced from a forwarding reference. Without a token, the check applies to each
+// source file that can await an operation.
+template <class Argument, class Token = void>
+constexpr void CheckTemporary() {
+  if constexpr (kDestroysTemporariesTwice && !IsBlocking<Token> && HasAsio<Argument>) {
+    static_assert(std::is_trivially_destructible_v<Argument>,
+                  "g++ 12 would destroy this temporary row, request or lambda twice in a co_await "
+                  "expression: store it in a variable, and pass that without std::move");
+  }
+}
+
 // Returns an error if the caller is on the I/O thread: a blocking operation would wait there for
 // itself.
 [[nodiscard]] Status CheckMayWait(const Dispatcher& core);
+// Calls `start` with a task, and waits until any thread has run that task.
+void WaitFor(OnceCallback<Task> start);
 
-template <class Answer>
-struct Waiting {
-  Mutex mutex;
-  ConditionVariable wake;
-  std::optional<Answer> answer KEEL_GUARDED_BY(mutex);
-};
-
-template <class Answer>
-struct AsioInitiator;
-
-// Starts an operation with a completion token. `start` takes a Done<Answer> and returns an
-// Operation.
-template <class Answer, class Start, class Token>
-auto Initiate(Start start, Token&& token) {
-  static_assert(
-      requires { sizeof(AsioInitiator<Answer>); },
-      "include <keel/asio.h> to pass a callback or another completion token");
-  return AsioInitiator<Answer>::Initiate(std::move(start), std::forward<Token>(token));
+// Starts an operation and waits for its result. `start` takes a Done<Answer>.
+template <class Answer, class Start>
+Answer Await(const Dispatcher& core, Start&& start) {
+  KEEL_RETURN_IF_ERROR(CheckMayWait(core));
+  std::optional<Answer> answer;
+  WaitFor([&](Task wake) {
+    start(Done<Answer>([&answer, wake = std::move(wake)](Answer result) mutable {
+      answer.emplace(std::move(result));
+      wake();
+    }));
+  });
+  return std::move(*answer);
 }
 
-// Starts an operation and waits for its result.
-template <class Answer, class Start>
-Answer Await(const Dispatcher& core, Start start) {
-  KEEL_RETURN_IF_ERROR(CheckMayWait(core));
-  auto waiting = std::make_shared<Waiting<Answer>>();
-  start(Done<Answer>([waiting](Answer answer) {
-    {
-      const MutexLock lock(&waiting->mutex);
-      waiting->answer.emplace(std::move(answer));
-    }
-    waiting->wake.NotifyOne();
-  }));
-  const MutexLock lock(&waiting->mutex);
-  while (!waiting->answer.has_value()) waiting->wake.Wait(&waiting->mutex);
-  return std::move(*waiting->answer);
+// Starts an operation with a token of Asio. `start` takes a Done<Answer> and returns an Operation.
+// The token may delay its call, so it must own all that it uses.
+template <class Answer, class Start, class Token>
+auto Initiate(Start start, Token&& token) {
+  return AsioFor<Token>::Calls::template Initiate<Answer>(std::move(start),
+                                                          std::forward<Token>(token));
+}
+
+// Does either of the two, as the token says.
+template <class Answer, class Start, class Token>
+auto Run(const Dispatcher& core, Start start, Token&& token) {
+  if constexpr (IsBlocking<Token>) {
+    return Await<Answer>(core, start);
+  } else {
+    return Initiate<Answer>(std::move(start), std::forward<Token>(token));
+  }
 }
 
 }  // namespace internal
 
-// Defines both public forms of an operation that is implemented as `Operation StartX(Request,
-// Done<Answer>)`: `Answer Method(Request request) const`, which waits, and an overload that takes a
-// completion token after the request.
-#define KEEL_CLIENT_OPERATION(Answer, Method, Request)                                            \
-  Answer Method(Request request) const {                                                          \
-    return ::keel::client::internal::Await<Answer>(                                               \
-        *view_.core, [&](::keel::client::Done<Answer> done) {                                     \
-          Start##Method(std::move(request), std::move(done));                                     \
-        });                                                                                       \
-  }                                                                                               \
-  template <class Token>                                                                          \
-  auto Method(Request request, Token&& token) const {                                             \
-    return ::keel::client::internal::Initiate<Answer>(                                            \
-        [self = *this, request = std::move(request)](::keel::client::Done<Answer> done) mutable { \
-          return self.Start##Method(std::move(request), std::move(done));                         \
-        },                                                                                        \
-        std::forward<Token>(token));                                                              \
-  }                                                                                               \
-  ::keel::client::Operation Start##Method(Request request, ::keel::client::Done<Answer> done) const
+// Defines `Method(request, token)` of a view, whose result is an Answer, and declares the function
+// that implements it: `Operation StartMethod(Request, Done<Answer>)`.
+#define KEEL_OPERATION(Answer, Method, Request)                                              \
+  template <class Token = Blocking, std::convertible_to<Request> Given = Request>            \
+  auto Method(Given&& given, Token&& token = {}) const {                                     \
+    if constexpr (std::is_aggregate_v<Request>) internal::CheckTemporary<Given, Token>();    \
+    Request request = std::forward<Given>(given);                                            \
+    auto start = [self = *this, owned = std::move(request)](Done<Answer> done) mutable {     \
+      return self.Start##Method(std::move(owned), std::move(done));                          \
+    };                                                                                       \
+    return internal::Run<Answer>(*view_.core, std::move(start), std::forward<Token>(token)); \
+  }                                                                                          \
+  Operation Start##Method(Request request, Done<Answer> done) const
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,6 +1,6 @@
 // Keeps the values below a prefix in memory, until a watch reports that they have changed.
 //
-//   Cache prices(&client, {.prefix = "prices/"});
+//   Cache prices(client.WithPrefix("prices/"));
 //   Result<std::optional<int>> cents = prices.Get<int>("teapot");
 //
 // A value is read when it is first needed. It is out of date for as long as the change takes to
@@ -17,15 +17,15 @@
 #include <utility>
 
 #include "keel/async.h"
-#include "keel/client.h"
 #include "keel/codec.h"
+#include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 class Cache {
  public:
   // With `values_max` values in memory, each new one replaces some other one.
-  Cache(const Client* client, ViewOptions options, size_t values_max = 10'000);
+  explicit Cache(const Kv& kv, size_t values_max = 10'000);
   Cache(const Cache&) = delete;
   Cache& operator=(const Cache&) = delete;
 
@@ -37,13 +37,12 @@ class Cache {
   template <class T = std::string, class Token>
   auto Get(std::string key, Token&& token) const {
     using Answer = Result<std::optional<T>>;
-    return internal::Initiate<Answer>(
-        [this, key = std::move(key)](Done<Answer> done) {
-          return StartGet(key, [key, done = std::move(done)](const Stored& stored) mutable {
-            done(DecodeFound<T>(key, stored));
-          });
-        },
-        std::forward<Token>(token));
+    auto start = [state = state_, key = std::move(key)](Done<Answer> done) {
+      return StartGet(state, key, [key, done = std::move(done)](const Stored& stored) mutable {
+        done(DecodeFound<T>(key, stored));
+      });
+    };
+    return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
   }
 
   // The numbers of reads that were answered from memory, and by the cluster.
@@ -62,9 +61,10 @@ class Cache {
     return std::optional<T>(std::in_place, std::move(value));
   }
   [[nodiscard]] Stored GetStored(const std::string& key) const;
-  Operation StartGet(const std::string& key, Done<Stored> done) const;
+  static Operation StartGet(const std::shared_ptr<State>& state, const std::string& key,
+                            Done<Stored> done);
 
   const std::shared_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -18,16 +18,16 @@
 #include "keel/txn.h"
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 class Kv;
 
 struct Change {
-  std::string key;
+  std::string key = {};
   // Nothing: the key does not exist. A write compares its mod_revision.
-  std::optional<KeyValue> before;
+  std::optional<KeyValue> before = {};
   // Nothing: the key is deleted. A write uses its value, and its lease or deadline.
-  std::optional<KeyValue> after;
+  std::optional<KeyValue> after = {};
 
   // Whether both sides have the same value, lease and deadline, or are both absent.
   [[nodiscard]] bool IsEmpty() const;
@@ -51,7 +51,7 @@ struct WriteOptions {
   OnConflict on_conflict = OnConflict::kStop;
   // Called before each transaction with the number of finished changes. If it returns false, the
   // work ends with CANCELLED.
-  std::function<bool(size_t finished)> on_progress;
+  std::function<bool(size_t finished)> on_progress = {};
 };
 
 struct RefusedChange {
@@ -85,12 +85,12 @@ struct WriteReport {
 
 struct AtOnceOptions {
   // The revision at which the `before` sides were read.
-  Revision read_at;
+  Revision read_at = {};
   // The server checks the size and the permissions, but writes nothing.
   bool only_checks = false;
   // Keys that already have the wanted contents, as they were read, sorted by key. They are not
   // written, but a change of one is a conflict that the report does not list.
-  std::span<const KeyValue> unchanged;
+  std::span<const KeyValue> unchanged = {};
 };
 
 // Writes all changes in one transaction, or none: ABORTED after a conflict, and a status for which
@@ -103,4 +103,4 @@ struct AtOnceOptions {
 [[nodiscard]] WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
                                       const AtOnceOptions& options);
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,6 +1,6 @@
 // Lists the members of the cluster. `keelctl member` changes them.
 //
-// Cluster is a view (keel/client.h); any thread may use it.
+// Cluster takes the options of a Kv (keel/kv.h); any thread may use it.
 #pragma once
 
 #include <string>
@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "keel/async.h"
-#include "keel/client.h"
+#include "keel/kv.h"
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Member {
   NodeId id;
@@ -31,13 +31,12 @@ struct MembersResult {
 
 class Cluster {
  public:
-  explicit Cluster(const Client* client, ViewOptions options = {})
-      : view_(client, std::move(options)) {}
+  explicit Cluster(const Kv& kv) : view_(kv.view()) {}
 
-  KEEL_CLIENT_OPERATION(Result<MembersResult>, List, MemberListRequest);
+  KEEL_OPERATION(Result<MembersResult>, List, MemberListRequest);
 
  private:
   View view_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,10 +1,11 @@
 // Codecs turn C++ values into the bytes that Keel stores, and back.
 //
 // Strings are stored as they are, numbers as decimal text, which Add can change, and Protobuf
-// messages in their binary format. <keel/json.h> adds JSON. For any other type, specialise Codec:
+// messages in their binary format. Everything else is JSON (keel/fields.h). For another format,
+// specialise Codec:
 //
 //   template <>
-//   struct keel::client::Codec<Point> {
+//   struct keel::Codec<Point> {
 //     static keel::Result<std::string> Encode(const Point& point);
 //     static keel::Result<Point> Decode(std::string_view bytes);
 //   };
@@ -12,9 +13,7 @@
 // A codec reports bad input as an error, and throws nothing. Any thread may call it.
 #pragma once
 
-#include <array>
 #include <charconv>
-#include <cmath>
 #include <concepts>
 #include <optional>
 #include <string>
@@ -24,21 +23,30 @@
 
 #include "base/numbers.h"
 #include "base/result.h"
+#include "keel/fields.h"
 
-namespace keel::client {
+namespace keel {
 
 template <class T>
 struct Codec {
-  static_assert(sizeof(T) == 0,
-                "this type has no codec: include <keel/json.h> and define its JSON form, or "
-                "specialise keel::client::Codec");
+  // Only a JSON document keeps the quotes of a string, because "1" and 1 differ in it.
+  static constexpr bool kKeepsQuotes = internal::JsonDocument<T>;
+
+  static Result<std::string> Encode(const T& value) {
+    const internal::JsonSource source = internal::SourceOf(value);
+    return kKeepsQuotes ? internal::EncodeDocument(source) : internal::EncodeUnquoted(source);
+  }
+  static Result<T> Decode(std::string_view bytes) {
+    std::optional<T> value;
+    const internal::JsonTarget target = internal::TargetIn(&value);
+    KEEL_RETURN_IF_ERROR(kKeepsQuotes ? internal::DecodeJson(bytes, target)
+                                      : internal::DecodeUnquoted(bytes, target));
+    return std::move(*value);
+  }
 };
 
 namespace internal {
 
-template <class T>
-concept TextValue = std::same_as<T, std::string> || std::same_as<T, std::string_view> ||
-                    std::same_as<T, const char*>;
 template <class T>
 concept NumberValue = std::is_arithmetic_v<T> && !std::same_as<T, bool>;
 template <class T>
@@ -59,7 +67,7 @@ Result<T> DecodeValue(std::string_view key, std::string_view bytes) {
 
 }  // namespace internal
 
-template <internal::TextValue T>
+template <internal::Text T>
 struct Codec<T> {
   static Result<std::string> Encode(std::string_view text) { return std::string(text); }
   static Result<T> Decode(std::string_view bytes) {
@@ -72,12 +80,11 @@ template <internal::NumberValue T>
 struct Codec<T> {
   static Result<std::string> Encode(T number) {
     if constexpr (std::floating_point<T>) {
-      if (!std::isfinite(number))
+      if (!__builtin_isfinite(number))
         return InvalidArgument("cannot store NaN or infinity: use a string");
     }
-    std::array<char, 64> text{};
-    char* const end = std::to_chars(text.data(), text.data() + text.size(), number).ptr;
-    return std::string(text.data(), end);
+    char text[64];
+    return std::string(text, std::to_chars(text, text + sizeof(text), number).ptr);
   }
   static Result<T> Decode(std::string_view bytes) {
     if (const std::optional<T> number = ParseNumber<T>(bytes)) return *number;
@@ -103,4 +110,4 @@ struct Codec<T> {
   }
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,7 +1,7 @@
 // Reads config at one revision, and says when anything that was read has changed.
 //
 //   while (running) {
-//     ConfigSnapshot snapshot(&client);
+//     ConfigSnapshot snapshot(client);
 //     auto port = snapshot.Get("app/port");
 //     auto servers = snapshot.List("app/servers/");
 //     if (snapshot.status().ok()) Configure(*port, *servers);
@@ -22,13 +22,13 @@
 #include "base/result.h"
 #include "keel/options.h"
 
-namespace keel::client {
+namespace keel {
 
 class Client;
 
 class ConfigSnapshot {
  public:
-  explicit ConfigSnapshot(const Client* client);
+  explicit ConfigSnapshot(const Client& client);
   ConfigSnapshot(const ConfigSnapshot&) = delete;
   ConfigSnapshot& operator=(const ConfigSnapshot&) = delete;
   ~ConfigSnapshot();
@@ -54,4 +54,4 @@ class ConfigSnapshot {
   const std::unique_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -10,24 +10,28 @@
 #include <string>
 #include <utility>
 
-#include "keel/acquire_options.h"
-#include "keel/client.h"
-#include "keel/lease.h"
+#include "keel/kv.h"
 #include "keel/lock.h"
-#include "keel/txn.h"
-#include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 class Election {
  public:
-  using Options = AcquireOptions;
-
-  // Waits until this client is elected.
-  [[nodiscard]] static Result<Election> Campaign(const Client* client, std::string name,
-                                                 std::string value, Options options);
-  [[nodiscard]] static Result<Election> Campaign(const Client* client, std::string name,
-                                                 std::string value);
+  // Waits until this client is elected. Returns a Result<Election>.
+  template <class Token = Blocking>
+  static auto Campaign(const Kv& kv, std::string name, std::string value,
+                       AcquireOptions options = {}, Token&& token = {}) {
+    auto start = [kv, name = std::move(name), value = std::move(value),
+                  options](Done<Result<Election>> done) {
+      return StartCampaign(kv, name, value, options, std::move(done));
+    };
+    return internal::Run<Result<Election>>(*kv.view().core, std::move(start),
+                                           std::forward<Token>(token));
+  }
+  template <internal::TokenInsteadOf<AcquireOptions> Token>
+  static auto Campaign(const Kv& kv, std::string name, std::string value, Token&& token) {
+    return Campaign(kv, std::move(name), std::move(value), {}, std::forward<Token>(token));
+  }
 
   [[nodiscard]] const std::string& key() const { return lock_.key(); }
   [[nodiscard]] Revision revision() const { return lock_.revision_; }
@@ -35,27 +39,36 @@ class Election {
   [[nodiscard]] bool alive() const { return lock_.alive(); }
   // A condition for transactions: it is true only while this client is elected.
   [[nodiscard]] Compare Held() const { return lock_.Held(); }
-  // Replaces the value that this client publishes.
-  Status Proclaim(std::string value);
-  Status Resign() { return lock_.Unlock(); }
+  void OnLost(std::function<void(const Status&)> on_lost) { lock_.OnLost(std::move(on_lost)); }
+
+  // Replaces the value that this client publishes. Returns a Status.
+  template <class Token = Blocking>
+  auto Proclaim(std::string value, Token&& token = {}) {
+    return internal::Run<Status>(*view_.core, PlanProclaim(std::move(value)),
+                                 std::forward<Token>(token));
+  }
+  template <class... Token>
+  auto Resign(Token&&... token) {
+    return lock_.Unlock(std::forward<Token>(token)...);
+  }
 
  private:
-  explicit Election(Lock lock) : lock_(std::move(lock)) {}
+  Election(View view, Lock lock) : view_(std::move(view)), lock_(std::move(lock)) {}
+  static Operation StartCampaign(const Kv& kv, const std::string& name, std::string value,
+                                 AcquireOptions options, Done<Result<Election>> done);
+  [[nodiscard]] std::function<Operation(Done<Status>)> PlanProclaim(std::string value) const;
 
+  View view_;
   Lock lock_;
-};
-
-struct LeaderRequest {
-  std::string name;
 };
 
 class Elections {
  public:
-  explicit Elections(const Client* client, ViewOptions options = {})
-      : client_(client), options_(std::move(options)), view_(client, options_) {}
+  explicit Elections(const Kv& kv) : view_(kv.view()) {}
 
-  // The key and value of the elected client, or nothing if nobody is elected.
-  KEEL_CLIENT_OPERATION(Result<std::optional<KeyValue>>, Leader, LeaderRequest);
+  // Takes the name of an election. Returns the key and value of the elected client, or nothing if
+  // nobody is elected.
+  KEEL_OPERATION(Result<std::optional<KeyValue>>, Leader, std::string);
 
   // Calls `on_leader` on this thread with the elected client, and again after each change, until
   // `on_leader` returns false. If changes follow each other quickly, it may get only the last one.
@@ -64,9 +77,7 @@ class Elections {
                  const std::function<bool(const KeyValue&)>& on_leader) const;
 
  private:
-  const Client* client_;
-  ViewOptions options_;
   View view_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

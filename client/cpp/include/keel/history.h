@@ -1,12 +1,12 @@
 // The history of keys: who changed them and when, the difference between two moments, and undo.
 //
-//   History history(&client);
+//   History history(client);
 //   Result<UndoPlan> plan = history.PlanUndo({.range = KeyRange::Prefix("app/"), .to = moment});
 //   WriteReport report = history.Undo(*plan);  // after the user has seen plan->changes
 //
-// History is a view (keel/client.h). Its operations are single calls, with both forms of
-// keel/async.h. The other functions make many calls and wait, so they must not run on the client's
-// I/O thread. docs/guides/config.md explains the rules of an undo.
+// History takes the options of a Kv. Its operations are single calls, which may take a token
+// (keel/async.h). The other functions make many calls and wait, so they must not run on the
+// client's I/O thread. docs/guides/config.md explains the rules of an undo.
 #pragma once
 
 #include <cstdint>
@@ -20,12 +20,12 @@
 #include "keel/changes.h"
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 // A revision or a time. Without either, it means now.
 struct Moment {
-  Revision revision;
-  std::optional<uint64_t> time_ms;  // since 1970
+  Revision revision = {};
+  std::optional<uint64_t> time_ms = {};  // since 1970
 
   [[nodiscard]] static Moment AtRevision(Revision revision) { return {.revision = revision}; }
   [[nodiscard]] static Moment AtTime(uint64_t time_ms) { return {.time_ms = time_ms}; }
@@ -36,7 +36,7 @@ struct Origin {
   Revision revision;
   uint64_t time_ms = 0;   // since 1970, on the leader's clock; 0 if it is unknown
   std::string user;       // empty if authentication was off, or a lease or a TTL expired
-  std::string note = {};  // see ViewOptions
+  std::string note = {};  // see Kv::WithNote()
 };
 
 struct HistoryEntry {
@@ -45,13 +45,13 @@ struct HistoryEntry {
 };
 
 struct HistoryRequest {
-  KeyRange range;
+  KeyRange range = {};
   // Bounds on the revisions of the changes, both included; none: no bound.
-  Revision revision_min;
-  Revision revision_max;
+  Revision revision_min = {};
+  Revision revision_max = {};
   bool keys_only = false;
   uint64_t page_size = 1'000;
-  std::string page_token;  // from the previous page
+  std::string page_token = {};  // from the previous page
 };
 struct HistoryPage {
   Header header;
@@ -75,7 +75,7 @@ struct FindRevisionResult {
 // Keeps the changes under a prefix beyond compactions, for as long as either limit covers them.
 // Without a limit, the prefix is no longer kept.
 struct KeepRequest {
-  std::string prefix;
+  std::string prefix = {};
   Milliseconds age = Milliseconds(0);
   uint64_t versions = 0;  // the number of revisions that have changed the prefix
 };
@@ -106,17 +106,16 @@ class Archive {
 };
 
 struct HistoryOptions {
-  ViewOptions view;
   Archive* archive = nullptr;  // if set, it must outlive the view
   // Called between the calls of long reads with the number of keys or changes that the last call
   // has read. If it returns false, the work ends with CANCELLED.
-  std::function<bool(size_t read)> on_read;
+  std::function<bool(size_t read)> on_read = {};
 };
 
 struct DiffRequest {
-  KeyRange range;
-  Moment from;
-  Moment to;
+  KeyRange range = {};
+  Moment from = {};
+  Moment to = {};
 };
 struct DiffResult {
   Revision from;
@@ -125,10 +124,10 @@ struct DiffResult {
 };
 
 struct UndoRequest {
-  KeyRange range;
-  Moment to;
+  KeyRange range = {};
+  Moment to = {};
   // The end of the changes to undo. An undo writes only keys that differ between `to` and `until`.
-  Moment until;
+  Moment until = {};
   // Also writes those of them that were changed again, after `until` or after the plan.
   bool force = false;
   // Also creates and deletes keys with leases.
@@ -160,15 +159,19 @@ struct UndoPlan {
 
 class History {
  public:
-  explicit History(const Client* client, HistoryOptions options = {})
-      : client_(client), options_(std::move(options)), view_(client, options_.view) {}
+  explicit History(const Kv& kv) : view_(kv.view()) {}
+  template <std::convertible_to<HistoryOptions> Given = HistoryOptions>
+  History(const Kv& kv, Given&& options)
+      : options_(std::forward<Given>(options)), view_(kv.view()) {
+    internal::CheckTemporary<Given>();
+  }
 
   // These two see only the history that the cluster keeps. UNIMPLEMENTED: the server is not Keel.
-  KEEL_CLIENT_OPERATION(Result<HistoryPage>, ListChanges, HistoryRequest);
-  KEEL_CLIENT_OPERATION(Result<FindRevisionResult>, FindRevision, FindRevisionRequest);
+  KEEL_OPERATION(Result<HistoryPage>, ListChanges, HistoryRequest);
+  KEEL_OPERATION(Result<FindRevisionResult>, FindRevision, FindRevisionRequest);
   // Keep() needs the role root. ListKept() returns the prefixes of the view that the user may read.
-  KEEL_CLIENT_OPERATION(Result<Header>, Keep, KeepRequest);
-  KEEL_CLIENT_OPERATION(Result<std::vector<KeptPrefix>>, ListKept, ListKeptRequest);
+  KEEL_OPERATION(Result<Header>, Keep, KeepRequest);
+  KEEL_OPERATION(Result<std::vector<KeptPrefix>>, ListKept, ListKeptRequest);
 
   // The following functions use the archive beyond the kept history. They return OUT_OF_RANGE for a
   // moment that neither the cluster nor the archive has.
@@ -206,9 +209,8 @@ class History {
   [[nodiscard]] Status FindLastChanges(UndoPlan* plan) const;
   [[nodiscard]] Status SkipProtectedKeys(UndoPlan* plan) const;
 
-  const Client* client_;
   HistoryOptions options_;
   View view_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,9 +1,8 @@
-// Includes the headers of libkeel's typed interface, which docs/reference/sdk.md explains. Those
-// that take long to compile are left out: keel/json.h, keel/table.h, keel/queue.h,
-// keel/live_config.h, keel/asio.h and keel/async_transact.h.
+// Includes all that most programs need of libkeel; docs/reference/sdk.md explains it. Four headers
+// need other libraries, and are left out: keel/asio.h, keel/json.h, keel/testing.h and
+// keel/archive.h.
 #pragma once
 
-#include "keel/acquire_options.h"  // IWYU pragma: export
 #include "keel/cache.h"            // IWYU pragma: export
 #include "keel/changes.h"          // IWYU pragma: export
 #include "keel/client.h"           // IWYU pragma: export
@@ -14,14 +13,16 @@
 #include "keel/history.h"          // IWYU pragma: export
 #include "keel/kv.h"               // IWYU pragma: export
 #include "keel/lease.h"            // IWYU pragma: export
+#include "keel/live_config.h"      // IWYU pragma: export
 #include "keel/lock.h"             // IWYU pragma: export
 #include "keel/maintenance.h"      // IWYU pragma: export
 #include "keel/options.h"          // IWYU pragma: export
 #include "keel/pages.h"            // IWYU pragma: export
 #include "keel/pipeline.h"         // IWYU pragma: export
+#include "keel/queue.h"            // IWYU pragma: export
 #include "keel/services.h"         // IWYU pragma: export
+#include "keel/table.h"            // IWYU pragma: export
 #include "keel/transaction.h"      // IWYU pragma: export
 #include "keel/txn.h"              // IWYU pragma: export
-#include "keel/typed.h"            // IWYU pragma: export
 #include "keel/types.h"            // IWYU pragma: export
 #include "keel/watch.h"            // IWYU pragma: export

@@ -1,9 +1,11 @@
 // Keys and values: get, put, delete, counters, TTLs, transactions, compaction, lists by page.
 //
-// Kv is a view (keel/client.h). Each operation has a form that waits and one with a completion
-// token (keel/async.h):
-//   Result<PutResult> put = kv.Put({.key = "a", .value = "1"});
-//   Result<PutResult> put = co_await kv.Put("a", "1", use_awaitable);
+//   Result<PutResult> put = client.Put("login/f3a9", "ann", {.ttl = 30min});
+//   const Kv shop = client.WithPrefix("shop/").WithTimeout(2s);
+//   Result<AddResult> left = co_await shop.Add("stock", -1, {.min = 0}, use_awaitable);
+//
+// A Kv is a small value that refers to a Client, and applies the same options to all its calls. Any
+// thread may use it. Each operation waits, or takes a completion token last (keel/async.h).
 //
 // Writes go through the client's session, so that the cluster executes each write once, however
 // often a network failure or a change of leader makes the client send it. If a write cannot use a
@@ -13,73 +15,141 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "keel/async.h"
-#include "keel/client.h"
 #include "keel/requests.h"
 #include "keel/table_requests.h"
 #include "keel/txn.h"
 #include "keel/types.h"
+#include "keel/view.h"
 
-namespace keel::client {
+namespace keel {
 
+class Client;
 class Pages;
 
 class Kv {
  public:
-  explicit Kv(const Client* client, ViewOptions options = {}) : view_(client, std::move(options)) {}
+  explicit Kv(View view) : view_(std::move(view)) {}
+  // The Client must outlive the Kv.
+  Kv(const Client&& client) = delete;
 
-  // The key, or nothing if it does not exist.
-  KEEL_CLIENT_OPERATION(Result<std::optional<KeyValue>>, Get, std::string);
-  // The same for each of the keys, in their order and at one revision.
-  KEEL_CLIENT_OPERATION(Result<std::vector<std::optional<KeyValue>>>, GetMany,
-                        std::vector<std::string>);
-  KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, std::string);
-  Result<PutResult> Put(std::string key, std::string value) const {
-    return Put(PutRequest{.key = std::move(key), .value = std::move(value)});
+  // ---- copies with another option ----
+
+  // Appends to the prefix that goes before every key, and before the names of tables and locks.
+  [[nodiscard]] Kv WithPrefix(std::string_view prefix) const;
+  // Limits each operation with all its retries; 0 means no limit.
+  [[nodiscard]] Kv WithTimeout(Milliseconds timeout) const;
+  [[nodiscard]] Kv WithReadMode(ReadMode mode) const;
+  // Every call goes to this target, and fails if the target cannot be reached.
+  [[nodiscard]] Kv WithTarget(Target target) const;
+  // The history shows the note beside each write. It is UTF-8 text of at most 1,024 bytes.
+  [[nodiscard]] Kv WithNote(std::string_view note) const;
+  [[nodiscard]] const View& view() const { return view_; }
+
+  // ---- reads ----
+
+  // Returns the key, or nothing if it does not exist.
+  KEEL_OPERATION(Result<std::optional<KeyValue>>, Get, std::string);
+  // Does the same for each of the keys, in their order and at one revision.
+  KEEL_OPERATION(Result<std::vector<std::optional<KeyValue>>>, GetMany, std::vector<std::string>);
+  KEEL_OPERATION(Result<GetResult>, Get, GetRequest);
+  template <class Token = Blocking>
+  auto Get(KeyRange range, GetOptions options, Token&& token = {}) const {
+    return Get(GetRequest(std::move(range), options), std::forward<Token>(token));
   }
-  template <class Token>
+  // Returns the range as an input range (keel/pages.h), which fetches its pages when they are
+  // needed, all at the same revision. The order of the keys can be ascending or descending.
+  [[nodiscard]] Pages List(GetRequest request, uint64_t page_size = 1'000) const;
+  // Returns the remaining time of a key, by the cluster's clock.
+  KEEL_OPERATION(Result<TtlResult>, TimeToLive, std::string);
+
+  // ---- writes ----
+
+  // Returns a Result<PutResult>.
+  template <class Token = Blocking>
+  auto Put(std::string key, std::string value, PutOptions options = {}, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartPut,
+                PutRequest(std::move(key), std::move(value), options));
+  }
+  template <internal::TokenInsteadOf<PutOptions> Token>
   auto Put(std::string key, std::string value, Token&& token) const {
-    return Put(PutRequest{.key = std::move(key), .value = std::move(value)},
-               std::forward<Token>(token));
+    return Put(std::move(key), std::move(value), {}, std::forward<Token>(token));
   }
 
-  KEEL_CLIENT_OPERATION(Result<GetResult>, Get, GetRequest);
-  KEEL_CLIENT_OPERATION(Result<PutResult>, Put, PutRequest);
-  KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
-  KEEL_CLIENT_OPERATION(Result<AddResult>, Add, AddRequest);
-  // NOT_FOUND if the key is gone.
-  KEEL_CLIENT_OPERATION(Result<PutResult>, Renew, RenewKeyRequest);
-  // The remaining time of a key, by the cluster's clock.
-  KEEL_CLIENT_OPERATION(Result<TtlResult>, TimeToLive, std::string);
-  KEEL_CLIENT_OPERATION(Result<SwapResult>, Swap, SwapRequest);
-  KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
-  KEEL_CLIENT_OPERATION(Result<CompactResult>, Compact, CompactRequest);
+  KEEL_OPERATION(Result<DeleteResult>, Delete, std::string);
+  KEEL_OPERATION(Result<DeleteResult>, Delete, DeleteRequest);
+  template <class Token = Blocking>
+  auto Delete(KeyRange range, DeleteOptions options, Token&& token = {}) const {
+    return Delete(DeleteRequest(std::move(range), options), std::forward<Token>(token));
+  }
+
+  // Adds to the decimal number in a key, which keeps its lease or deadline. A missing key counts as
+  // 0. Returns a Result<AddResult>.
+  template <class Token = Blocking>
+  auto Add(std::string key, int64_t delta, Bounds bounds = {}, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartAdd,
+                AddRequest(std::move(key), delta, bounds));
+  }
+  template <internal::TokenInsteadOf<Bounds> Token>
+  auto Add(std::string key, int64_t delta, Token&& token) const {
+    return Add(std::move(key), delta, {}, std::forward<Token>(token));
+  }
+
+  // Gives a key a new TTL, which must be positive, and keeps its value. Returns a
+  // Result<PutResult>, which is NOT_FOUND if the key is gone.
+  template <class Token = Blocking>
+  auto Renew(std::string key, Milliseconds ttl, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartRenew,
+                PutRequest(std::move(key), "", {.ttl = ttl}));
+  }
+
+  // Puts the value, or deletes the key if there is none, on condition that the key was last changed
+  // at the revision `expected`. Revision() means that it must not exist. Returns a
+  // Result<SwapResult>.
+  template <class Token = Blocking>
+  auto Swap(std::string key, Revision expected, std::optional<std::string> value,
+            SwapOptions options = {}, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartSwap,
+                PlanSwap(std::move(key), expected, std::move(value), options));
+  }
+  template <internal::TokenInsteadOf<SwapOptions> Token>
+  auto Swap(std::string key, Revision expected, std::optional<std::string> value,
+            Token&& token) const {
+    return Swap(std::move(key), expected, std::move(value), {}, std::forward<Token>(token));
+  }
+
+  KEEL_OPERATION(Result<TxnResult>, Commit, Txn);
+  KEEL_OPERATION(Result<CompactResult>, Compact, CompactRequest);
 
   // keel/table.h and keel/queue.h have the typed forms of these three. The timeout limits each call
   // to the cluster, but not the wait for the indexes or for a task.
-  Status CreateTable(const TableDefinition& table) const;
-  Status DropIndex(const std::string& table, const TableIndex& index) const;
+  KEEL_OPERATION(Status, CreateTable, TableDefinition);
+  KEEL_OPERATION(Status, DropIndex, DropIndexRequest);
   // Cancelling ends the wait, but not a claim that was sent, so the result may still be a task.
-  KEEL_CLIENT_OPERATION(Result<std::optional<StoredTask>>, Claim, ClaimRequest);
+  KEEL_OPERATION(Result<std::optional<StoredTask>>, Claim, ClaimRequest);
 
-  // Returns the range as an input range (keel/pages.h), which fetches its pages when they are
-  // needed, all at the same revision. The order of the keys can be ascending or descending.
-  [[nodiscard]] Pages List(KeyRange range) const;
-  [[nodiscard]] Pages List(GetRequest request, uint64_t page_size) const;
-
-  // Returns the same view with another timeout.
-  [[nodiscard]] Kv WithTimeout(Milliseconds timeout) const {
-    Kv copy = *this;
-    copy.view_.timeout = timeout;
-    return copy;
-  }
-  [[nodiscard]] const View& view() const { return view_; }
+  Operation StartPut(PutRequest request, Done<Result<PutResult>> done) const;
+  Operation StartAdd(AddRequest request, Done<Result<AddResult>> done) const;
 
  private:
+  template <class Token, class Request, class Answer>
+  auto Call(Token&& token, Operation (Kv::*method)(Request, Done<Answer>) const,
+            Request request) const {
+    auto start = [self = *this, method, owned = std::move(request)](Done<Answer> done) mutable {
+      return (self.*method)(std::move(owned), std::move(done));
+    };
+    return internal::Run<Answer>(*view_.core, std::move(start), std::forward<Token>(token));
+  }
+  Operation StartRenew(PutRequest request, Done<Result<PutResult>> done) const;
+  [[nodiscard]] static Txn PlanSwap(std::string key, Revision expected,
+                                    std::optional<std::string> value, SwapOptions options);
+  Operation StartSwap(Txn txn, Done<Result<SwapResult>> done) const;
+
   View view_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -6,7 +6,7 @@
 //   };
 //   KEEL_JSON(Settings, greeting, limit)
 //
-//   auto config = LiveConfig<Settings>::Load(&client, "app/");
+//   auto config = LiveConfig<Settings>::Load(client, "app/");
 //   if (config.ok()) Serve(config->current()->value);
 //
 // Each version comes from one revision. One that does not fit the type, or that the check refuses,
@@ -29,7 +29,7 @@
 #include "keel/config_decoder.h"
 #include "keel/releases.h"
 
-namespace keel::client {
+namespace keel {
 
 // The part of a version that does not depend on its type.
 struct ConfigInfo {
@@ -51,16 +51,16 @@ template <class T>
 struct ConfigOptions {
   // Returns an error to reject a version. Its message goes into the report of the instance, so it
   // should contain no secret. The first version is checked too.
-  std::function<Status(const T&)> check;
+  std::function<Status(const T&)> check = {};
   // Called with each later version, perhaps before Load has returned. It may skip versions.
-  std::function<void(const Config<T>&)> on_change;
+  std::function<void(const Config<T>&)> on_change = {};
   // Empty: KEEL_INSTANCE, or else the host name.
-  std::string instance;
+  std::string instance = {};
   // Empty: KEEL_LABELS, such as "zone=a,tier=web".
-  Labels labels;
+  Labels labels = {};
   // Keeps the current version, for a start while the cluster is down. Each instance needs its own
   // directory. Empty: KEEL_CACHE_DIRECTORY; without that there is no cache.
-  std::string cache_directory;
+  std::string cache_directory = {};
   // Whether a prefix without keys is acceptable.
   bool allow_empty = false;
 };
@@ -108,7 +108,7 @@ class LiveConfig {
   // offers nothing acceptable, it takes the one in the cache. Without that, it returns the
   // cluster's error, or FAILED_PRECONDITION with the reason for the rejection. A refused login or
   // certificate, or a missing permission, always fails it. `prefix` must end in a slash.
-  [[nodiscard]] static Result<LiveConfig> Load(const Client* client, std::string prefix,
+  [[nodiscard]] static Result<LiveConfig> Load(const Client& client, std::string prefix,
                                                ConfigOptions<T> options = {}) {
     internal::ConfigFollower::Options plain{
         .prefix = std::move(prefix),
@@ -126,7 +126,8 @@ class LiveConfig {
     plain.on_change = [on_change = std::move(options.on_change)](const ConfigInfo& info) {
       if (on_change) on_change(static_cast<const Config<T>&>(info));
     };
-    KEEL_ASSIGN_OR_RETURN(auto follower, internal::ConfigFollower::Start(client, std::move(plain)));
+    KEEL_ASSIGN_OR_RETURN(auto follower,
+                          internal::ConfigFollower::Start(&client, std::move(plain)));
     return LiveConfig(std::move(follower));
   }
 
@@ -148,4 +149,4 @@ class LiveConfig {
   std::unique_ptr<internal::ConfigFollower> follower_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

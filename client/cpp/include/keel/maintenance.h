@@ -1,6 +1,6 @@
 // Operations for administrators: status, alarms, defragmentation, hashes and snapshots.
 //
-// Set `ViewOptions::target` to address one member: {.target = Target::At("10.0.0.1:2379")}.
+// To address one member, write Maintenance(client.WithTarget(Target::At("10.0.0.1:2379"))).
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "keel/async.h"
-#include "keel/client.h"
+#include "keel/kv.h"
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 struct StatusRequest {};
 struct MemberStatus {
@@ -34,14 +34,14 @@ struct MemberStatus {
 
 struct Alarm {
   enum class Kind : uint8_t { kNone, kNoSpace, kCorrupt };
-  NodeId member;
+  NodeId member = {};
   Kind kind = Kind::kNone;
 };
 struct AlarmRequest {
   enum class Action : uint8_t { kGet, kActivate, kDeactivate };
   Action action = Action::kGet;
   // If the member is none, the request concerns every member; kNone means every kind.
-  Alarm alarm;
+  Alarm alarm = {};
 };
 struct AlarmResult {
   Header header;
@@ -51,7 +51,7 @@ struct AlarmResult {
 struct DefragmentRequest {};
 struct DefragmentResult {};
 struct HashKvRequest {
-  Revision revision;  // hash the changes up to this revision; none: all
+  Revision revision = {};  // hash the changes up to this revision; none: all
 };
 struct HashResult {
   Header header;
@@ -70,13 +70,12 @@ struct SnapshotPiece {
 
 class Maintenance {
  public:
-  explicit Maintenance(const Client* client, ViewOptions options = {})
-      : client_(client), view_(client, std::move(options)) {}
+  explicit Maintenance(const Kv& kv) : view_(kv.view()) {}
 
-  KEEL_CLIENT_OPERATION(Result<MemberStatus>, Status, StatusRequest);
-  KEEL_CLIENT_OPERATION(Result<AlarmResult>, Alarms, AlarmRequest);
-  KEEL_CLIENT_OPERATION(Result<DefragmentResult>, Defragment, DefragmentRequest);
-  KEEL_CLIENT_OPERATION(Result<HashResult>, HashKv, HashKvRequest);
+  KEEL_OPERATION(Result<MemberStatus>, Status, StatusRequest);
+  KEEL_OPERATION(Result<AlarmResult>, Alarms, AlarmRequest);
+  KEEL_OPERATION(Result<DefragmentResult>, Defragment, DefragmentRequest);
+  KEEL_OPERATION(Result<HashResult>, HashKv, HashKvRequest);
 
   // Reads the complete store of one member and calls `on_piece` on this thread with each piece. The
   // last 32 bytes are the SHA-256 hash of all bytes before them. `on_piece` stops the snapshot by
@@ -84,8 +83,7 @@ class Maintenance {
   keel::Status Snapshot(const std::function<keel::Status(const SnapshotPiece&)>& on_piece) const;
 
  private:
-  const Client* client_;
   View view_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -15,11 +15,15 @@
 #include <utility>
 #include <vector>
 
-#include "base/executor.h"
-#include "net/rpc/channel.h"
+#include "base/status.h"
 #include "net/tls/options.h"
 
-namespace keel::client {
+namespace keel {
+
+class Executor;
+namespace net {
+class Channel;
+}  // namespace net
 
 using Milliseconds = std::chrono::milliseconds;
 
@@ -36,20 +40,10 @@ enum class ReadMode : uint8_t {
 // How the client distributes calls that any member can serve.
 enum class Balance : uint8_t {
   kRoundRobin,
-  // In proportion to Options::weights: a member of weight 3 gets three times as many calls as a
-  // member of weight 1.
-  kWeighted,
-  // The client picks two members at random and uses the one with the lower latency.
-  kLatency,
   // The client asks all members for their status. It sends all calls to the first voter that
   // replies and knows a leader, until that member fails. So a member that hangs delays no call. If
   // no member replies, a call may end up to a second after its timeout.
   kPickFirst,
-};
-
-struct Weight {
-  std::string endpoint;
-  uint32_t weight = 1;
 };
 
 // The client reads the files again when they change.
@@ -59,16 +53,16 @@ struct Options {
   // "host:port", "http://host:port" or "https://host:port". One reachable endpoint is enough: the
   // client learns the others. Empty: keelctl's variables, such as KEELCTL_ENDPOINTS, provide the
   // endpoints (by default 127.0.0.1:2379), and also `tls` and the login unless they are set here.
-  std::vector<std::string> endpoints;
+  std::vector<std::string> endpoints = {};
   // For endpoints with https://. If it is set, endpoints without a scheme use TLS too.
-  std::optional<TlsOptions> tls;
+  std::optional<TlsOptions> tls = {};
   // The client logs in as this user, and again when its login has expired. Empty: it does not log
   // in. If the server does not use authentication, this has no effect.
-  std::string user;
-  std::string password;
+  std::string user = {};
+  std::string password = {};
   // The client puts this prefix before every key, and removes it from the keys that it returns.
   // That includes the keys of locks and elections, so each prefix has its own.
-  std::string prefix;
+  std::string prefix = {};
 
   // ---- time ----
   // Limit for one operation with all its retries; 0: none.
@@ -104,7 +98,6 @@ struct Options {
   // ---- behaviour ----
   ReadMode read = ReadMode::kLinearizable;
   Balance balance = Balance::kRoundRobin;
-  std::vector<Weight> weights;
   // Makes each write take effect exactly once, however often the client sends it. If this is off,
   // or the server does not support sessions, the client does not repeat a write whose outcome is
   // unknown.
@@ -131,18 +124,22 @@ struct Options {
   size_t stream_buffer_bytes_max = size_t{4} << 20;
 
   // ---- hooks ----
+  // Gets the failures of the queues' workers: each failed task, each lost claim, and each kind of
+  // error of an outage once. It runs on the I/O thread, and must not block or throw. Empty: they
+  // are written to standard error.
+  std::function<void(const Status&)> on_worker_error = {};
   // If false, the client has no thread and works only while Client::Run() or RunReady() is called.
   bool own_thread = true;
   // Seed of all random choices; 0: the operating system provides one.
   uint64_t seed = 0;
   // Returns metadata for each attempt of each call, such as {"authorization", token}. The client
   // calls it on the I/O thread.
-  std::function<std::vector<std::pair<std::string, std::string>>()> credentials;
+  std::function<std::vector<std::pair<std::string, std::string>>()> credentials = {};
   // Wraps or replaces the channel that carries the calls to `endpoint`, for tests and tracing. The
   // returned channel runs on `executor`, which belongs to the client.
   std::function<std::unique_ptr<net::Channel>(const std::string& endpoint, Executor* executor,
                                               std::unique_ptr<net::Channel> tcp)>
-      wrap_channel;
+      wrap_channel = {};
 };
 
-}  // namespace keel::client
+}  // namespace keel

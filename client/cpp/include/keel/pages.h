@@ -15,7 +15,7 @@
 
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 class Pages {
  public:
@@ -50,8 +50,13 @@ class Pages {
   [[nodiscard]] Iterator begin();
   [[nodiscard]] static std::default_sentinel_t end() { return {}; }
 
-  // Waits for the next page; an empty page marks the end.
-  [[nodiscard]] Result<std::vector<KeyValue>> Next();
+  // Returns a Result with the keys of the next page; an empty page marks the end. With a token,
+  // this object must stay until the operation has ended.
+  template <class Token = Blocking>
+  auto Next(Token&& token = {}) & {
+    const auto start = [this](Done<Page> done) { return StartNext(std::move(done)); };
+    return internal::Run<Page>(*kv_.view().core, start, std::forward<Token>(token));
+  }
 
   // OK, or the error that ended the range early.
   [[nodiscard]] const Status& status() const { return status_; }
@@ -61,8 +66,15 @@ class Pages {
   [[nodiscard]] uint64_t count() const { return count_; }
 
  private:
+  using Page = Result<std::vector<KeyValue>>;
+
   void Advance();
   void Fetch();
+  Operation StartNext(Done<Page> done);
+  // Returns nothing after the last page.
+  [[nodiscard]] std::optional<GetRequest> PlanFetch();
+  void OnFetched(Result<GetResult> page);
+  [[nodiscard]] bool RepeatsEmptyKey() const;
 
   Kv kv_;
   GetRequest request_;
@@ -76,4 +88,4 @@ class Pages {
   Status status_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,7 +1,7 @@
 // Sends many writes in parallel from an ordinary thread, for bulk loads.
 //
 //   Pipeline pipeline(kv, {.in_flight_max = 512});
-//   for (...) pipeline.Put({.key = ..., .value = ...});   // waits while 512 are in flight
+//   for (...) pipeline.Put(key, value);  // waits while 512 are in flight
 //   Status all = pipeline.Flush();
 //
 // Each write is a separate operation: the cluster executes it once, in no fixed order relative to
@@ -12,10 +12,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 class Pipeline {
  public:
@@ -30,9 +31,9 @@ class Pipeline {
   ~Pipeline();
 
   // Returns false if the pipeline has failed; Flush() returns the error.
-  bool Put(PutRequest request);
+  bool Put(std::string key, std::string value, PutOptions options = {});
   bool Delete(DeleteRequest request);
-  bool Add(AddRequest request);
+  bool Add(std::string key, int64_t delta, Bounds bounds = {});
   bool Commit(Txn txn);
 
   // Waits for all writes. Returns OK if all of them succeeded, otherwise the first error.
@@ -50,4 +51,4 @@ class Pipeline {
   const std::shared_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,20 +1,22 @@
 // A queue of the server (docs/reference/tables.md), whose tasks have a JSON body of one C++ type.
 //
+//   struct Shipment { Reference order; };
+//   KEEL_JSON(Shipment, order)
 //   const Queue<Shipment> shipping("shipping");
-//   Status placed = Transact(kv, [&](Transaction& txn) {
-//     const Reference order = orders.Insert(txn, {.user = "ann", .item = "teapot"});
-//     shipping.Enqueue(txn, {}, {.references = {{"order", order}}});
+//
+//   Status placed = Transact(client, [&](Transaction& txn) {
+//     shipping.Enqueue(txn, {.order = orders.Insert(txn, {.user = "ann", .item = "teapot"})});
 //   });
-//   QueueWorker worker = shipping.Work(kv, [&](const auto& task, Transaction& txn) {
-//     orders.Update(txn, task.body.order, {.set = {{"status", "shipped"}}});
+//   QueueWorker worker = shipping.Work(client, [&](const auto& task, Transaction& txn) {
+//     orders.Update(txn, task.body.order, Set(&Order::status, "shipped"));
 //   });
 //
-// The calls take a Kv or a Transaction, as those of keel/table.h do. A Queue is an immutable
-// description, which any thread may use.
+// The calls take a Kv or a Transaction, and a completion token, as those of keel/table.h do. A
+// Queue is an immutable description, which any thread may use.
 #pragma once
 
+#include <concepts>
 #include <cstdint>
-#include <exception>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -23,65 +25,97 @@
 #include "keel/queue_worker.h"
 #include "keel/table.h"
 
-namespace keel::client {
+namespace keel {
 
 struct EnqueueOptions {
   Milliseconds delay{0};  // the task is due after this time
-  References references;
 };
+
+namespace internal {
+
+template <class T>
+Result<ClaimedTask<T>> DecodeTask(const StoredTask& stored) {
+  std::optional<T> body;
+  const Status status = DecodeJson(stored.body, TargetIn(&body));
+  if (!status.ok()) return status.WithContext("the body of task " + std::to_string(stored.number));
+  return ClaimedTask<T>{stored.number, std::move(*body), stored.attempts, stored.claim,
+                        stored.error};
+}
+
+}  // namespace internal
 
 template <class T>
 class Queue {
  public:
-  explicit Queue(std::string name) : name_(std::move(name)) {}
+  explicit Queue(std::string name) : calls_(std::move(name)) {}
 
-  // Creates the queue, or changes the settings that are not 0.
-  Status Create(const Kv& kv, QueueSettings settings = {}) const {
-    return kv.CreateTable({.name = name_, .queue = settings});
+  // Creates the queue, or changes the settings that are not 0. Returns a Status.
+  template <class Token = Blocking>
+  auto Create(const Kv& kv, QueueSettings settings = {}, Token&& token = {}) const {
+    const TableDefinition queue{.name = name(), .queue = settings};
+    return kv.CreateTable(queue, std::forward<Token>(token));
+  }
+  template <internal::TokenInsteadOf<QueueSettings> Token>
+  auto Create(const Kv& kv, Token&& token) const {
+    return Create(kv, {}, std::forward<Token>(token));
   }
 
   // Returns the task's number.
-  Number Enqueue(Transaction& txn, const T& body, const EnqueueOptions& options = {}) const {
-    return txn.Log(MakeEnqueue(txn, body, options));
+  Number Enqueue(Transaction& txn, const T& body, EnqueueOptions options = {}) const {
+    return calls_.Enqueue(txn, internal::EncodeRow(body), options.delay);
+  }
+  // An untyped body has no members of the type Reference, so these set its fields.
+  Number Enqueue(Transaction& txn, const T& body, EnqueueOptions options,
+                 References references) const
+    requires(!internal::ListsFields<T>)
+  {
+    return calls_.Enqueue(txn, internal::EncodeRow(body, std::move(references)), options.delay);
   }
   // Returns a Result<int64_t> with the task's number.
-  template <class... Token>
-  auto Enqueue(const Kv& kv, const T& body, const EnqueueOptions& options = {},
-               Token&&... token) const {
+  template <class Token = Blocking, std::convertible_to<T> Given = T>
+  auto Enqueue(const Kv& kv, Given&& body, EnqueueOptions options = {}, Token&& token = {}) const {
+    if constexpr (!internal::Text<T>) internal::CheckTemporary<Given, Token>();
     Transaction txn(kv);
-    return txn.CommitFor<int64_t>(Enqueue(txn, body, options), std::forward<Token>(token)...);
+    const auto number = [task = Enqueue(txn, body, options)] {
+      return Result<int64_t>(task.value());
+    };
+    return txn.CommitFor(number, std::forward<Token>(token));
+  }
+  template <internal::TokenInsteadOf<EnqueueOptions> Token, std::convertible_to<T> Given = T>
+  auto Enqueue(const Kv& kv, Given&& body, Token&& token) const {
+    return Enqueue(kv, std::forward<Given>(body), {}, std::forward<Token>(token));
   }
 
-  // Takes the task that has been due for the longest time. Returns nothing at the timeout.
-  // Cancelling ends the wait, but not a claim that was sent, so the result may still be a task.
-  Result<std::optional<ClaimedTask<T>>> Claim(const Kv& kv, ClaimOptions options = {}) const {
-    return DecodeIfAny(kv.Claim({.queue = name_, .options = options}));
+  // Takes the task that has been due for the longest time. Returns a
+  // Result<std::optional<ClaimedTask<T>>>, which holds nothing at the timeout. Cancelling ends the
+  // wait, but not a claim that was sent, so the result may still be a task.
+  template <class Token = Blocking>
+  auto Claim(const Kv& kv, ClaimOptions options = {}, Token&& token = {}) const {
+    auto start = [kv, request = ClaimRequest{name(), options}](Done<Claimed> done) {
+      return kv.StartClaim(
+          request, [done = std::move(done)](const Result<std::optional<StoredTask>>& task) mutable {
+            done(DecodeIfAny(task));
+          });
+    };
+    return internal::Run<Claimed>(*kv.view().core, std::move(start), std::forward<Token>(token));
   }
-  template <class Token>
-  auto Claim(const Kv& kv, ClaimOptions options, Token&& token) const {
-    using Answer = Result<std::optional<ClaimedTask<T>>>;
-    return internal::Initiate<Answer>(
-        [kv, request = ClaimRequest{.queue = name_, .options = options}](Done<Answer> done) {
-          return kv.StartClaim(
-              request, [done = std::move(done)](Result<std::optional<StoredTask>> task) mutable {
-                done(DecodeIfAny(std::move(task)));
-              });
-        },
-        std::forward<Token>(token));
+  template <internal::TokenInsteadOf<ClaimOptions> Token>
+  auto Claim(const Kv& kv, Token&& token) const {
+    return Claim(kv, {}, std::forward<Token>(token));
   }
 
   // The next three take a Kv or a Transaction, and fail as kClaimLost if the claim has ended.
   // Finish() deletes the task.
-  template <class Where, class... Token>
-  auto Finish(Where&& where, const ClaimedTask<T>& task, Token&&... token) const {
-    return Settle(where, {.number = task.number, .claim = task.claim, .action = Action::kFinish},
+  template <class KvOrTxn, class... Token>
+  auto Finish(KvOrTxn&& to, const ClaimedTask<T>& task, Token&&... token) const {
+    return Settle(to, {.number = task.number, .claim = task.claim, .action = Action::kFinish},
                   std::forward<Token>(token)...);
   }
   // Lets the claim end `duration` from now.
-  template <class Where, class... Token>
-  auto Extend(Where&& where, const ClaimedTask<T>& task, Milliseconds duration,
+  template <class KvOrTxn, class... Token>
+  auto Extend(KvOrTxn&& to, const ClaimedTask<T>& task, Milliseconds duration,
               Token&&... token) const {
-    return Settle(where,
+    return Settle(to,
                   {.number = task.number,
                    .claim = task.claim,
                    .action = Action::kExtend,
@@ -89,9 +123,9 @@ class Queue {
                   std::forward<Token>(token)...);
   }
   // Makes the task due again after its backoff, or a dead letter.
-  template <class Where, class... Token>
-  auto Fail(Where&& where, const ClaimedTask<T>& task, std::string error, Token&&... token) const {
-    return Settle(where,
+  template <class KvOrTxn, class... Token>
+  auto Fail(KvOrTxn&& to, const ClaimedTask<T>& task, std::string error, Token&&... token) const {
+    return Settle(to,
                   {.number = task.number,
                    .claim = task.claim,
                    .action = Action::kFail,
@@ -99,78 +133,61 @@ class Queue {
                   std::forward<Token>(token)...);
   }
   // Makes a dead letter due again, with all its attempts.
-  template <class Where, class... Token>
-  auto Retry(Where&& where, int64_t number, Token&&... token) const {
-    return Settle(where, {.number = number, .action = Action::kRetry},
-                  std::forward<Token>(token)...);
+  template <class KvOrTxn, class... Token>
+  auto Retry(KvOrTxn&& to, int64_t number, Token&&... token) const {
+    return Settle(to, {.number = number, .action = Action::kRetry}, std::forward<Token>(token)...);
   }
 
-  // Calls `function(const ClaimedTask<T>&, Transaction&)` for each task, until the worker is
-  // stopped or destroyed. The function returns nothing or a Status; QueueWorker has the rules.
+  // Calls `function(const ClaimedTask<T>&, Transaction&)` for each task, by the rules of
+  // keel/queue_worker.h. The function returns nothing or a Status. Without a token, it runs on
+  // threads until the returned QueueWorker is stopped or destroyed.
   template <class Function>
   [[nodiscard]] QueueWorker Work(const Kv& kv, Function function, WorkOptions options = {}) const {
-    auto run = [function = std::move(function)](const StoredTask& stored,
-                                                Transaction& txn) -> Status {
-      KEEL_ASSIGN_OR_RETURN(const ClaimedTask<T> task, Decode(stored));
-      if constexpr (std::is_void_v<decltype(function(task, txn))>) {
-        function(task, txn);
-        return {};
-      } else {
-        return function(task, txn);
-      }
+    auto run = [function = std::move(function)](internal::TaskRun& claimed) -> Status {
+      KEEL_ASSIGN_OR_RETURN(const ClaimedTask<T> task, internal::DecodeTask<T>(claimed.task));
+      const auto bound = [&](Transaction& txn) { return function(task, txn); };
+      return internal::RepeatUntilCommitted<Status>(claimed.txn, bound);
     };
-    return QueueWorker(kv, name_, std::move(run), std::move(options));
+    return QueueWorker({kv, name(), options}, std::move(run));
+  }
+  // With a token, the function runs on the handler's executor, and may be a coroutine. The
+  // operation goes on until it is cancelled, and then ends with CANCELLED once the claimed tasks
+  // have run.
+  template <class Function, class Token>
+  auto Work(const Kv& kv, Function&& function, WorkOptions options, Token&& token) const {
+    internal::CheckTemporary<Function, Token>();
+    return internal::AsioFor<Token>::Calls::template Work<T>(
+        {kv, name(), options}, std::forward<Function>(function), std::forward<Token>(token));
+  }
+  template <class Function, internal::TokenInsteadOf<WorkOptions> Token>
+  auto Work(const Kv& kv, Function&& function, Token&& token) const {
+    return Work(kv, std::forward<Function>(function), {}, std::forward<Token>(token));
   }
 
-  [[nodiscard]] const std::string& name() const { return name_; }
+  [[nodiscard]] const std::string& name() const { return calls_.name(); }
 
  private:
   using Action = SettleRequest::Action;
-
-  [[nodiscard]] Result<Txn::Step> MakeEnqueue(const Transaction& txn, const T& body,
-                                              const EnqueueOptions& options) const {
-    KEEL_RETURN_IF_ERROR(internal::CheckReferences<T>(options.references));
-    EnqueueRequest enqueue{.queue = name_, .delay = options.delay};
-    KEEL_ASSIGN_OR_RETURN(enqueue.references, txn.FindInserts(options.references));
-    KEEL_ASSIGN_OR_RETURN(enqueue.body, internal::EncodeJson(body));
-    return Txn::Step(std::move(enqueue));
-  }
+  using Claimed = Result<std::optional<ClaimedTask<T>>>;
 
   void Settle(Transaction& txn, SettleRequest request) const {
-    request.queue = name_;
-    txn.Log(std::move(request));
+    calls_.Settle(txn, std::move(request));
   }
-  template <class... Token>
-  auto Settle(const Kv& kv, SettleRequest request, Token&&... token) const {
+  template <class Token = Blocking>
+  auto Settle(const Kv& kv, SettleRequest request, Token&& token = {}) const {
     Transaction txn(kv);
-    request.queue = name_;
-    txn.Log(std::move(request));
-    return txn.Commit(std::forward<Token>(token)...);
+    calls_.Settle(txn, std::move(request));
+    return txn.Commit(std::forward<Token>(token));
   }
 
-  static Result<ClaimedTask<T>> Decode(const StoredTask& stored) {
-    try {
-      return ClaimedTask<T>{.number = stored.number,
-                            .body = internal::ReadJson<T>(nlohmann::json::parse(stored.body)),
-                            .attempts = stored.attempts,
-                            .claim = stored.claim,
-                            .error = stored.error};
-    } catch (const std::exception& error) {
-      return FailedPrecondition("the body of task " + std::to_string(stored.number) +
-                                " is not the expected JSON: " + error.what());
-    }
-  }
-  static Result<std::optional<ClaimedTask<T>>> DecodeIfAny(
-      Result<std::optional<StoredTask>> stored) {
+  static Claimed DecodeIfAny(const Result<std::optional<StoredTask>>& stored) {
     KEEL_RETURN_IF_ERROR(stored.status());
-    std::optional<ClaimedTask<T>> task;
-    if (stored->has_value()) {
-      KEEL_ASSIGN_OR_RETURN(task, Decode(**stored));
-    }
-    return task;
+    if (!stored->has_value()) return std::nullopt;
+    KEEL_ASSIGN_OR_RETURN(ClaimedTask<T> task, internal::DecodeTask<T>(**stored));
+    return std::optional(std::move(task));
   }
 
-  std::string name_;
+  internal::TableCalls calls_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,37 +1,60 @@
-// Claims the tasks of a queue on threads of its own, and runs a function for each one.
-// Queue::Work() of keel/queue.h makes it.
+// Claims the tasks of a queue, and runs a function for each one. Queue::Work() of keel/queue.h
+// starts that, on threads of its own or on an executor of Asio.
 //
-// The function gets a transaction, in which the worker then finishes the task. So the function must
-// not commit it, and runs again after a conflict. If it returns an error or throws, the worker
-// fails the task with the error's text. If it fails the task itself with Queue::Fail(), its writes
-// commit with that. The worker extends the claim for as long as the function runs, and goes on
-// after any error. The client must outlive the worker.
+// The function gets a transaction, whose commit also finishes the task. So the function runs again
+// after a conflict. If it returns an error or throws, the worker fails the task with the error's
+// text, and tells Options::on_worker_error. If it fails the task itself with Queue::Fail(), its
+// writes commit with that. The worker extends the claim for as long as the function runs, and goes
+// on after any error. The timeout of the Kv limits each call to the cluster, and not the function.
+// The client must outlive the worker.
 #pragma once
 
 #include <cstddef>
+#include <exception>
 #include <functional>
 #include <memory>
 #include <string>
 
 #include "keel/transaction.h"
 
-namespace keel::client {
+namespace keel {
 
 struct WorkOptions {
-  size_t workers = 1;  // so many threads call the function at once
+  size_t workers = 1;  // so many tasks run at once
   // If the process dies, another one gets its tasks after this time at the latest.
   Milliseconds claim{30'000};
-  // Gets each failure of a task, each lost claim and each kind of error of an outage once, on a
-  // thread of the worker. It must not throw. Empty: they are written to standard error.
-  std::function<void(const Status&)> on_error;
 };
 
+namespace internal {
+
+struct WorkRequest {
+  Kv kv;
+  std::string queue;
+  WorkOptions options;
+};
+
+// A claimed task. Its claim is extended until Report() is called, or this object is destroyed.
+struct TaskRun {
+  TaskRun(const WorkRequest& work, StoredTask claimed, Done<Status> on_end);
+  // Takes the outcome of the transaction, on any thread.
+  void Report(const std::exception_ptr& thrown, Status status);
+
+  const StoredTask task;
+  Transaction txn;
+  Done<Status> done;
+};
+
+// Calls `run` on the I/O thread for each task. After a cancellation, `done` gets CANCELLED once the
+// claimed tasks have run.
+Operation StartWork(const WorkRequest& request,
+                    std::function<void(const std::shared_ptr<TaskRun>&)> run, Done<Status> done);
+
+}  // namespace internal
+
+// Runs the tasks on threads of its own.
 class QueueWorker {
  public:
-  using Function = std::function<Status(const StoredTask&, Transaction&)>;
-
-  // The timeout of `kv` limits each call to the cluster, and not the function.
-  QueueWorker(Kv kv, std::string queue, Function function, WorkOptions options);
+  QueueWorker(const internal::WorkRequest& request, std::function<Status(internal::TaskRun&)> run);
   QueueWorker(QueueWorker&& other) noexcept;
   QueueWorker& operator=(QueueWorker&& other) noexcept;
   // Calls Stop().
@@ -42,9 +65,9 @@ class QueueWorker {
   void Stop();
 
  private:
-  class Loop;
+  class Threads;
 
-  std::unique_ptr<Loop> loop_;
+  std::unique_ptr<Threads> threads_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

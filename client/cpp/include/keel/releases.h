@@ -4,7 +4,7 @@
 
 #include "api/releases/records.h"
 
-namespace keel::client {
+namespace keel {
 
 using releases::AddLabels;
 using releases::CheckConfigPrefix;
@@ -14,4 +14,4 @@ using releases::Instance;
 using releases::Labels;
 using releases::Rejection;
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,5 +1,6 @@
 // Requests and results of the operations in keel/kv.h.
 //
+// A request is a step of a Txn (keel/txn.h), and has the arguments of the method with its name.
 // Plain values; each field means the same as in etcd's API. Counters and TTLs are Keel's additions
 // (docs/reference/counters.md), which fail with UNIMPLEMENTED if the server is etcd.
 #pragma once
@@ -9,29 +10,36 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
-struct GetRequest {
+struct GetOptions {
   enum class Order : uint8_t { kNone, kAscend, kDescend };
   enum class Target : uint8_t { kKey, kVersion, kCreate, kMod, kValue };
 
-  KeyRange range;
-  uint64_t limit = 0;  // 0: no limit
-  Revision revision;   // none: use the newest revision
+  uint64_t limit = 0;      // 0: no limit
+  Revision revision = {};  // none: use the newest revision
   Order order = Order::kNone;
   Target order_by = Target::kKey;
   bool keys_only = false;
   bool count_only = false;
   bool with_count = false;  // also count the keys beyond the limit, which costs more than a page
   // Bounds on the revisions of the returned keys, both ends included; none: no bound.
-  Revision mod_revision_min;
-  Revision mod_revision_max;
-  Revision create_revision_min;
-  Revision create_revision_max;
+  Revision mod_revision_min = {};
+  Revision mod_revision_max = {};
+  Revision create_revision_min = {};
+  Revision create_revision_max = {};
+};
+struct GetRequest : GetOptions {
+  // NOLINTNEXTLINE(google-explicit-constructor): a range is enough for a read.
+  GetRequest(KeyRange keys, GetOptions options = {})
+      : GetOptions(options), range(std::move(keys)) {}
+
+  KeyRange range;
 };
 struct GetResult {
   Header header;
@@ -43,12 +51,10 @@ struct GetResult {
 
 // A put has at most one of `lease`, `ttl`, `expires_at_ms` and `ignore_lease`. Without any, the key
 // loses its lease or deadline.
-struct PutRequest {
-  std::string key;
-  std::string value;
-  LeaseId lease;
+struct PutOptions {
+  LeaseId lease = {};
   // The cluster deletes the key after this time; 0 means at once.
-  std::optional<std::chrono::milliseconds> ttl;
+  std::optional<std::chrono::milliseconds> ttl = {};
   // The cluster deletes the key at this time, in milliseconds since 1970; 0: never.
   uint64_t expires_at_ms = 0;
   bool previous = false;      // return the key and value that the put replaced
@@ -56,20 +62,30 @@ struct PutRequest {
   bool ignore_lease = false;  // keep the lease or the deadline; the key must exist
   bool create_only = false;   // fail with ALREADY_EXISTS if the key exists; only Keel has this
 };
+struct PutRequest : PutOptions {
+  PutRequest(std::string name, std::string bytes, PutOptions options = {})
+      : PutOptions(options), key(std::move(name)), value(std::move(bytes)) {}
+
+  std::string key;
+  std::string value;
+};
 struct PutResult {
   Header header;
   std::optional<KeyValue> previous;
 };
 
-// Adds to the decimal number in a key, which keeps its lease or deadline. A missing key counts as
-// 0.
-struct AddRequest {
+// Unless the new value of a counter is within these bounds, both included, the whole transaction
+// fails with an error for which IsOutOfBounds() is true.
+struct Bounds {
+  std::optional<int64_t> min = {};
+  std::optional<int64_t> max = {};
+};
+struct AddRequest : Bounds {
+  AddRequest(std::string name, int64_t change, Bounds bounds = {})
+      : Bounds(bounds), key(std::move(name)), delta(change) {}
+
   std::string key;
-  int64_t delta = 1;
-  // Unless the new value is within these bounds, both included, the whole transaction fails with an
-  // error for which IsOutOfBounds() is true.
-  std::optional<int64_t> min;
-  std::optional<int64_t> max;
+  int64_t delta;
 };
 struct AddResult {
   Header header;
@@ -81,12 +97,6 @@ inline constexpr size_t kNumberDigits = 20;
 // Pads a number with zeros, so that keys sort by it: "00000000000000000042".
 [[nodiscard]] std::string PadNumber(uint64_t number);
 
-// Gives a key a new deadline, and keeps its value.
-struct RenewKeyRequest {
-  std::string key;
-  std::chrono::milliseconds ttl{0};  // counts from now, and must be positive
-};
-
 struct TtlResult {
   Header header;
   bool exists = false;
@@ -97,9 +107,15 @@ struct TtlResult {
   uint64_t time_ms = 0;
 };
 
-struct DeleteRequest {
+struct DeleteOptions {
+  bool previous = false;  // return the deleted keys and values
+};
+struct DeleteRequest : DeleteOptions {
+  // NOLINTNEXTLINE(google-explicit-constructor): a range is enough for a delete.
+  DeleteRequest(KeyRange keys, DeleteOptions options = {})
+      : DeleteOptions(options), range(std::move(keys)) {}
+
   KeyRange range;
-  bool previous = false;
 };
 struct DeleteResult {
   Header header;
@@ -108,23 +124,17 @@ struct DeleteResult {
 };
 
 struct CompactRequest {
-  Revision revision;
+  Revision revision = {};
   bool physical = false;  // reply only after the disk space has been freed
 };
 struct CompactResult {
   Header header;
 };
 
-// Puts `value`, or deletes the key, if the key was last changed at revision `expected`.
-struct SwapRequest {
-  std::string key;
-  // None: the key must not exist.
-  Revision expected;
-  // Nothing: the swap deletes the key.
-  std::optional<std::string> value;
-  // Without either of these, the key keeps its lease or deadline.
-  LeaseId lease;
-  std::optional<std::chrono::milliseconds> ttl;
+// Without either of these, a swap keeps the key's lease or deadline.
+struct SwapOptions {
+  LeaseId lease = {};
+  std::optional<std::chrono::milliseconds> ttl = {};
 };
 struct SwapResult {
   Header header;
@@ -133,4 +143,4 @@ struct SwapResult {
   std::optional<KeyValue> current;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,8 +1,8 @@
 // Service discovery: an instance registers its address under the name of its service, and callers
 // resolve that name to a list, from which they pick an instance for each request.
 //
-//   auto registration = Registration::Register(&client, "orders", {.address = "10.0.0.7:8080"});
-//   auto orders = Resolver::Resolve(&client, "orders");
+//   auto registration = Registration::Register(client, "orders", {.address = "10.0.0.7:8080"});
+//   auto orders = Resolver::Resolve(client, "orders");
 //   if (const auto instance = orders->Pick()) Call(instance->address);
 //
 // docs/guides/services.md says what happens in an outage. Any thread may call the methods. Both
@@ -21,7 +21,7 @@
 #include "keel/lease.h"
 #include "keel/releases.h"
 
-namespace keel::client {
+namespace keel {
 
 // The keys are services/NAME/ADDRESS, as in etcd's Go package naming/endpoints.
 inline constexpr char kServicesPrefix[] = "services/";
@@ -29,10 +29,10 @@ inline constexpr char kServicesPrefix[] = "services/";
 struct ServiceInstance {
   static constexpr int kWeightMax = 10'000;
 
-  std::string address;
+  std::string address = {};
   // The instance's share of the picks. With 0 it is listed, but never picked.
   int weight = 1;
-  Labels labels;
+  Labels labels = {};
 
   // Reads the value of a key. Returns nothing if that is no registration.
   [[nodiscard]] static std::optional<ServiceInstance> Parse(std::string_view json);
@@ -55,7 +55,7 @@ class Registration {
  public:
   // Waits until the instance is registered. If the cluster is unavailable for three seconds, it
   // succeeds too, and goes on in the background.
-  [[nodiscard]] static Result<Registration> Register(const Client* client, const std::string& name,
+  [[nodiscard]] static Result<Registration> Register(const Client& client, const std::string& name,
                                                      const ServiceInstance& instance,
                                                      const RegisterOptions& options = {});
   Registration(Registration&& other) noexcept;
@@ -76,13 +76,13 @@ class Registration {
 struct ResolveOptions {
   // Keeps the list, for a start while the cluster is down. Each instance needs its own directory.
   // Empty: KEEL_CACHE_DIRECTORY; without that there is no cache.
-  std::string cache_directory;
+  std::string cache_directory = {};
   // Called with each later list, perhaps before Resolve has returned. It runs on a thread of the
   // resolver, and may close or destroy it.
-  std::function<void(const std::vector<ServiceInstance>&)> on_change;
+  std::function<void(const std::vector<ServiceInstance>&)> on_change = {};
   // How long Resolve waits for the cluster before it takes the cache or fails. The default is three
   // seconds; without a cached list, a slow cluster then gets the client's timeout as well.
-  std::optional<Milliseconds> start_timeout;
+  std::optional<Milliseconds> start_timeout = {};
 };
 
 // Keeps the list of a service current. Its methods never ask the cluster.
@@ -90,7 +90,7 @@ class Resolver {
  public:
   // Waits for the first list, which may be empty. Fails if neither the cluster nor the cache has
   // one, and always for a refused login or certificate, or a missing permission.
-  [[nodiscard]] static Result<Resolver> Resolve(const Client* client, const std::string& name,
+  [[nodiscard]] static Result<Resolver> Resolve(const Client& client, const std::string& name,
                                                 ResolveOptions options = {});
   Resolver(Resolver&& other) noexcept;
   Resolver& operator=(Resolver&& other) noexcept;
@@ -117,4 +117,4 @@ class Resolver {
   std::shared_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

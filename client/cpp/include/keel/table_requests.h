@@ -14,22 +14,14 @@
 
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 // ---- definitions ----
 
 struct TableIndex {
-  std::vector<std::string> fields;  // one to three
+  std::vector<std::string> fields = {};  // one to three
   bool unique = false;
 };
-template <class... Names>
-[[nodiscard]] TableIndex IndexOn(const Names&... fields) {
-  return {.fields = {std::string(fields)...}};
-}
-template <class... Names>
-[[nodiscard]] TableIndex UniqueIndexOn(const Names&... fields) {
-  return {.fields = {std::string(fields)...}, .unique = true};
-}
 
 // 0 keeps the queue's present value, or else its default.
 struct QueueSettings {
@@ -38,10 +30,15 @@ struct QueueSettings {
 };
 
 struct TableDefinition {
-  std::string name;
-  std::vector<TableIndex> indexes;
-  std::optional<QueueSettings> queue;  // if set, this is a queue
+  std::string name = {};
+  std::vector<TableIndex> indexes = {};
+  std::optional<QueueSettings> queue = {};  // if set, this is a queue
   bool revive = false;  // also build those of the indexes that were dropped, or have failed
+};
+
+struct DropIndexRequest {
+  std::string table = {};
+  TableIndex index = {};
 };
 
 // ---- steps of a Txn ----
@@ -55,11 +52,11 @@ struct FieldReference {
 };
 
 struct InsertRequest {
-  std::string table;
-  std::string value;
-  std::string id;  // empty: the row gets the next number
-  std::vector<FieldReference> references;
-  std::optional<std::chrono::milliseconds> ttl;
+  std::string table = {};
+  std::string value = {};
+  std::string id = {};  // empty: the row gets the next number
+  std::vector<FieldReference> references = {};
+  std::optional<std::chrono::milliseconds> ttl = {};
 };
 // Also the result of an EnqueueRequest.
 struct InsertResult {
@@ -69,21 +66,21 @@ struct InsertResult {
 
 // A missing field counts as 0. The transaction fails unless the sum is within the bounds.
 struct FieldAdd {
-  std::string field;
+  std::string field = {};
   int64_t delta = 1;
-  std::optional<int64_t> min;
-  std::optional<int64_t> max;
+  std::optional<int64_t> min = {};
+  std::optional<int64_t> max = {};
   int64_t initial = 0;  // of a missing field; a typed Table takes the default of its member
 };
 struct UpdateRequest {
-  std::string table;
-  std::string id;
-  std::string expected;
-  std::string set;
-  std::string base;  // if not empty, only the differences between it and `set` are written
-  std::vector<std::string> remove;
-  std::vector<FieldAdd> add;
-  std::vector<FieldReference> references;
+  std::string table = {};
+  std::string id = {};
+  std::string expected = {};
+  std::string set = {};
+  std::string base = {};  // if not empty, only the differences between it and `set` are written
+  std::vector<std::string> remove = {};
+  std::vector<FieldAdd> add = {};
+  std::vector<FieldReference> references = {};
   bool returns_row = false;
 };
 struct UpdateResult {
@@ -92,22 +89,22 @@ struct UpdateResult {
 };
 
 struct QueryRequest {
-  std::string table;
-  std::optional<KeyRange> range;  // if set, the query reads these keys instead of a table
-  std::string equal;
-  std::string order_by;
-  std::string at_least;
-  std::string above;
-  std::string at_most;
-  std::string below;
+  std::string table = {};
+  std::optional<KeyRange> range = {};  // if set, the query reads these keys instead of a table
+  std::string equal = {};
+  std::string order_by = {};
+  std::string at_least = {};
+  std::string above = {};
+  std::string at_most = {};
+  std::string below = {};
   bool descending = false;
   uint64_t limit = 0;
-  std::string cursor;
-  Revision revision;                       // none: the newest
-  std::vector<FieldReference> references;  // further fields of `equal`
-  std::vector<std::string> fields;         // if not empty, the rows have only these
+  std::string cursor = {};
+  Revision revision = {};                       // none: the newest
+  std::vector<FieldReference> references = {};  // further fields of `equal`
+  std::vector<std::string> fields = {};         // if not empty, the rows have only these
   bool count_only = false;
-  std::optional<uint64_t> digest;  // in Txn::Mode::kSteps: only check that the result has it
+  std::optional<uint64_t> digest = {};  // in Txn::Mode::kSteps: only check that the result has it
 
   friend auto operator<=>(const QueryRequest&, const QueryRequest&) = default;
 };
@@ -122,21 +119,21 @@ struct QueryResult {
 };
 
 struct EnqueueRequest {
-  std::string queue;
-  std::string body;
-  std::vector<FieldReference> references;
+  std::string queue = {};
+  std::string body = {};
+  std::vector<FieldReference> references = {};
   std::chrono::milliseconds delay{0};
 };
 
 struct SettleRequest {
   enum class Action : uint8_t { kFinish, kExtend, kFail, kRetry, kRelease };
 
-  std::string queue;
+  std::string queue = {};
   int64_t number = 0;
   int64_t claim = 0;
   Action action = Action::kFinish;
   std::chrono::milliseconds duration{0};  // for kExtend; 0: 30 s
-  std::string error;                      // for kFail
+  std::string error = {};                 // for kFail
 };
 struct SettleResult {
   Header header;
@@ -152,8 +149,8 @@ struct ClaimOptions {
   std::chrono::milliseconds timeout{0};
 };
 struct ClaimRequest {
-  std::string queue;
-  ClaimOptions options;
+  std::string queue = {};
+  ClaimOptions options = {};
 };
 
 template <class Body>
@@ -166,4 +163,4 @@ struct ClaimedTask {
 };
 using StoredTask = ClaimedTask<std::string>;
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,26 +1,23 @@
-// The ids and rows of keel/table.h, and the check of field names and values against a row's type.
+// The ids and rows of keel/table.h, and the part of its calls that does not depend on the row type.
 //
 // Plain values; any thread may use them.
 #pragma once
 
 #include <concepts>
 #include <cstdint>
-#include <exception>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
-#include "keel/json.h"
+#include "keel/query.h"
 #include "keel/transaction.h"
 
-namespace keel::client {
+namespace keel {
 
-// The id of a row: a number, a text, or the Reference of an insert of the same transaction. A text
-// such as "42" is that number. The id of a key with an unpadded number, "users/42", is "=42".
+// The id of a row: a number, a text, or a Reference. A text such as "42" is that number. The id of
+// a key with an unpadded number, "users/42", is "=42".
 class RowId {
  public:
   // NOLINTBEGIN(google-explicit-constructor): callers pass texts, numbers and references directly.
@@ -32,23 +29,15 @@ class RowId {
   RowId(Reference insert) : reference_(std::move(insert)) {}
   // NOLINTEND(google-explicit-constructor)
 
-  // Set if the id stands for an insert. The next two are then valid only after the commit.
+  // Set if the id was made from a Reference. While that is pending, the others must not be called.
   [[nodiscard]] const std::optional<Reference>& reference() const { return reference_; }
   [[nodiscard]] std::string text() const { return internal::KeyPartToId(key_part()); }
   // Returns 0 if the id is no number.
-  [[nodiscard]] int64_t number() const {
-    const int64_t parsed = internal::KeyPartToNumber(key_part());
-    return KeyPart(parsed).text() == key_part() ? parsed : 0;
-  }
+  [[nodiscard]] int64_t number() const;
+  // Returns the end of the row's key.
+  [[nodiscard]] std::string key_part() const;
 
  private:
-  template <class T>
-  friend class Table;
-
-  [[nodiscard]] std::string key_part() const {
-    return reference_ ? KeyPart(reference_->number()).text() : key_part_;
-  }
-
   std::string key_part_;
   std::optional<Reference> reference_;
 };
@@ -58,7 +47,7 @@ struct TableRow {
   RowId id;
   // An error that names the row if it does not fit into T. An update can repair such a row.
   Result<T> value;
-  // The fields that refer to inserts of the running transaction. `value` has 0 there.
+  // The fields that refer to inserts of the running transaction. An untyped row has 0 there.
   References references;
 
   [[nodiscard]] int64_t number() const { return id.number(); }
@@ -70,73 +59,66 @@ struct RowPage {
   std::string cursor;  // letters and digits; empty on the last page
 };
 
-// Top-level fields with their values: {{"status", "paid"}, {"cents", 3200}}.
-using Fields = std::map<std::string, nlohmann::json>;
+struct InsertOptions {
+  std::optional<Milliseconds> ttl = {};  // the cluster deletes the row after this time
+};
 
 namespace internal {
 
-// Only KEEL_JSON tells the fields of a type, so the checks accept everything for other types.
-template <class T>
-concept ListsFields = requires { keel_has_field(std::type_identity<T>(), ""); };
+// A row or the body of a task, as JSON with its pending references.
+struct EncodedRow {
+  Result<std::string> json;
+  References references;
+};
+struct StoredRow {
+  RowId id;
+  std::string_view json;
+  References references;
+};
+
+// Builds the steps of a table or a queue, and adds the writes to their transaction.
+class TableCalls {
+ public:
+  explicit TableCalls(std::string name) : name_(std::move(name)) {}
+  [[nodiscard]] const std::string& name() const { return name_; }
+
+  [[nodiscard]] ReadRequest PlanGets(const Transaction& txn, const std::vector<RowId>& ids,
+                                     const std::vector<std::string>& fields) const;
+  [[nodiscard]] ReadRequest PlanQuery(const Transaction& txn, const QueryParts& query,
+                                      bool count_only) const;
+  // The rows refer to the text in `answer`.
+  [[nodiscard]] std::vector<StoredRow> RowsOf(const QueryResult& answer,
+                                              const std::vector<Number>& inserts) const;
+  // Returns the error with the row in front.
+  [[nodiscard]] Status NameRowIn(const Status& error, const RowId& id) const;
+
+  Number Insert(Transaction& txn, const RowId* id, EncodedRow row, InsertOptions options) const;
+  Number Update(Transaction& txn, const RowId& id, UpdateParts update, bool returns_row) const;
+  // Writes the differences between the two rows.
+  Status Replace(Transaction& txn, const RowId& id, EncodedRow before, EncodedRow after) const;
+  void Delete(Transaction& txn, const RowId& id) const;
+  Number Enqueue(Transaction& txn, EncodedRow body, Milliseconds delay) const;
+  void Settle(Transaction& txn, SettleRequest request) const;
+
+ private:
+  // A pending reference becomes a pending id (api/keel/tables.proto).
+  [[nodiscard]] static Result<std::string> ToKeyPart(const Transaction& txn, const RowId& id);
+
+  std::string name_;
+};
 
 template <class T>
-Status CheckFieldName(const std::string& name) {
-  if constexpr (ListsFields<T>) {
-    if (!keel_has_field(std::type_identity<T>(), name)) {
-      return InvalidArgument("the C++ type has no field '" + name + "' in its KEEL_JSON");
-    }
-  }
-  return {};
-}
-
-// A value fits if a row with it can be read.
-template <class T>
-Status CheckField(const std::string& name, const nlohmann::json& value) {
-  KEEL_RETURN_IF_ERROR(CheckFieldName<T>(name));
-  if constexpr (ListsFields<T>) {
-    try {
-      RequireJson(!IsTooDeep(value), "it is nested too deeply");
-      ReadJson<T>(nlohmann::json::object({{name, value}}));
-    } catch (const std::exception& error) {
-      return InvalidArgument(std::string("a value does not fit its field: ") + error.what());
-    }
-  }
-  return {};
-}
-
-// Returns the integer that a row without this field is read as.
-template <class T>
-std::optional<int64_t> FindDefault(const std::string& name) {
-  if constexpr (ListsFields<T>) {
-    static const nlohmann::json defaults =
-        nlohmann::json::parse(Codec<T>::Encode(T()).value_or("{}"), nullptr, false);
-    if (defaults.contains(name) && defaults[name].is_number_integer())
-      return defaults[name].template get<int64_t>();
-  }
-  return std::nullopt;
-}
-
-// In a condition, null stands for a missing field.
-template <class T>
-Status CheckConditions(const Fields& fields) {
-  for (const auto& [name, value] : fields) {
-    KEEL_RETURN_IF_ERROR(value.is_null() ? CheckFieldName<T>(name) : CheckField<T>(name, value));
-  }
-  return {};
-}
-
-template <class T>
-Status CheckReferences(const References& references) {
-  for (const auto& [name, reference] : references) KEEL_RETURN_IF_ERROR(CheckField<T>(name, 1));
-  return {};
+EncodedRow EncodeRow(const T& row, References references = {}) {
+  Result<std::string> json = EncodeJson(SourceOf(row), &references);
+  return {std::move(json), std::move(references)};
 }
 
 template <class T>
-Result<T> DecodeRow(const std::string& table, const RowId& id, std::string_view bytes) {
-  Result<T> value = Codec<T>::Decode(bytes);
-  if (value.ok()) return value;
-  const std::string row = id.reference() ? "a new row" : "the row '" + id.text() + "'";
-  return value.status().WithContext(row + " of the table '" + table + "'");
+Result<T> DecodeRow(const TableCalls& table, const StoredRow& row) {
+  std::optional<T> value;
+  const Status status = DecodeJson(row.json, TargetIn(&value), &row.references);
+  if (!status.ok()) return table.NameRowIn(status, row.id);
+  return std::move(*value);
 }
 
 }  // namespace internal
@@ -145,23 +127,21 @@ Result<T> DecodeRow(const std::string& table, const RowId& id, std::string_view 
 template <class T>
 class UpdatedRow {
  public:
+  UpdatedRow(internal::TableCalls table, RowId id, Number update)
+      : table_(std::move(table)), id_(std::move(id)), update_(std::move(update)) {}
+
   // Returns an error unless the transaction has committed.
   [[nodiscard]] Result<T> value() const {
     if (!update_.state_->value.has_value()) {
       return FailedPrecondition("the updated row is not known before the commit: use Get() there");
     }
-    return internal::DecodeRow<T>(table_, id_, update_.state_->row);
+    return internal::DecodeRow<T>(table_, {id_, update_.state_->row, {}});
   }
 
  private:
-  friend class Table<T>;
-
-  UpdatedRow(std::string table, RowId id, Number update)
-      : table_(std::move(table)), id_(std::move(id)), update_(std::move(update)) {}
-
-  std::string table_;
+  internal::TableCalls table_;
   RowId id_;
   Number update_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -1,10 +1,10 @@
 // A fixture for GoogleTest, which gives each test a cluster of its own that it can break.
 //
-//   using CheckoutTest = keel::client::SandboxTest;
+//   using CheckoutTest = keel::SandboxTest;
 //   TEST_F(CheckoutTest, SurvivesAFrozenLeader) {
-//     keel::client::Kv kv(client());
+//     keel::Client& client = Connect();
 //     Freeze("leader");
-//     EXPECT_TRUE(kv.Put("order/1", "paid").ok());
+//     EXPECT_TRUE(client.Put("order/1", "paid").ok());
 //   }
 //
 // The cluster runs on free ports, until the test or its process ends. It needs the programs
@@ -30,7 +30,7 @@
 
 #include "keel/client.h"
 
-namespace keel::client {
+namespace keel {
 
 // The faults take the words of keel-sandbox's commands, such as "leader", "n1,n2" or
 // "all clients --one-way". Each returns when it is in effect, and they add up until Heal. An error
@@ -53,10 +53,10 @@ class SandboxTest : public ::testing::Test {
   // The addresses of the members n1, n2 and so on.
   [[nodiscard]] const std::vector<std::string>& endpoints() const { return endpoints_; }
   // Returns a new client with these other options, which lives until the end of the test.
-  [[nodiscard]] Client* client(Options options = {}) {
+  [[nodiscard]] Client& Connect(Options options = {}) {
     // Without any endpoint, the client would use the cluster that the environment names.
     options.endpoints = endpoints_.empty() ? std::vector<std::string>{"127.0.0.1:1"} : endpoints_;
-    return &clients_.emplace_back(std::move(options));
+    return clients_.emplace_back(std::move(options));
   }
 
   // Cuts a member off from the others, as in "leader", or a link, as in "n1 clients".
@@ -146,4 +146,4 @@ class SandboxTest : public ::testing::Test {
   std::list<Client> clients_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -11,29 +11,25 @@
 // All reads see the store at one revision, together with the transaction's own writes. The writes
 // wait in memory. The commit sends them in one call, on condition that each read would still have
 // the same result, so transactions are serializable. After a conflict, Transact() runs the function
-// again. keel/table.h and keel/queue.h add tables and queues; keel/async_transact.h is for
-// coroutines.
+// again. keel/table.h and keel/queue.h add tables and queues.
 //
 // One thread at a time may use a Transaction, for one operation at a time.
 #pragma once
 
 #include <concepts>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <type_traits>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "keel/codec.h"
 #include "keel/kv.h"
 
-namespace keel::client {
+namespace keel {
 
 // The end of a key: a text, or an integer, which is padded so that keys sort by it.
 class KeyPart {
@@ -76,81 +72,21 @@ struct Row {
 struct ListOptions {
   bool descending = false;  // numbered rows then come newest first
   uint64_t limit = 0;       // 0: no limit
-  KeyPart after;            // the last id of the previous page
 };
 
 // Says when the cluster deletes a key. Set at most one field. Without any, an existing key keeps
 // its deadline or lease, and a new key stays for ever.
 struct Expiry {
-  std::optional<Milliseconds> ttl;  // counts from the commit; 0 or less means at once
-  uint64_t expires_at_ms = 0;       // since 1970
-  LeaseId lease;
+  std::optional<Milliseconds> ttl = {};  // counts from the commit; 0 or less means at once
+  uint64_t expires_at_ms = 0;            // since 1970
+  LeaseId lease = {};
   bool never = false;  // removes the deadline or lease
 };
 
-// Limits for the new value of a counter, both included.
-struct Bounds {
-  std::optional<int64_t> min;
-  std::optional<int64_t> max;
-};
-
 namespace internal {
 
-struct NumberState {
-  std::optional<int64_t> value;  // set by the commit
-  std::string row;               // of an update that returns it
-  bool was_read_early = false;
-};
-
-}  // namespace internal
-
-template <class T>
-class Table;
-template <class T>
-class Queue;
-
-// A number that the cluster computes during the commit, such as the new value of a counter. Copies
-// share it.
-class Number {
- public:
-  // The value after the commit. Before it, this returns 0 and makes the commit fail, so that the
-  // wrong number is never stored.
-  [[nodiscard]] int64_t value() const;
-
- private:
-  friend class Reference;
-  friend class Workspace;
-  template <class T>
-  friend class UpdatedRow;
-
-  std::shared_ptr<internal::NumberState> state_ = std::make_shared<internal::NumberState>();
-};
-
-// Stands for the number of a row that a transaction inserts. The same run of that transaction can
-// use it as the id of a row, and as the value of a field through References.
-class Reference {
- public:
-  Reference() = default;
-
-  // Like Number::value(), this is valid only after the commit.
-  [[nodiscard]] int64_t number() const { return number_.value(); }
-  // True if both stand for the same insert.
-  bool operator==(const Reference& other) const { return number_.state_ == other.number_.state_; }
-
- private:
-  friend class Transaction;
-  template <class T>
-  friend class Table;
-
-  explicit Reference(Number pending) : number_(std::move(pending)) {}
-
-  Number number_;
-};
-
-// Top-level fields that get the numbers of new rows, as integers: {{"order", order}}.
-using References = std::map<std::string, Reference>;
-
-namespace internal {
+class TableCalls;
+struct TaskRun;
 
 // Every read is a list of queries. It is an error if the caller's arguments are wrong.
 using ReadRequest = Result<std::vector<QueryRequest>>;
@@ -161,6 +97,7 @@ struct ReadResult {
 
 [[nodiscard]] std::vector<QueryRequest> QueriesForKeys(std::vector<std::string> keys);
 [[nodiscard]] std::vector<QueryRequest> QueriesForList(const std::string& prefix,
+                                                       const KeyPart& after,
                                                        const ListOptions& options);
 
 template <class T>
@@ -195,22 +132,32 @@ class Transaction {
   Transaction& operator=(const Transaction&) = delete;
 
   // Returns a Result<std::optional<T>>, which holds nothing if the key does not exist.
-  template <class T = std::string, class... Token>
-  auto Get(std::string key, Token&&... token) {
+  template <class T = std::string, class Token = Blocking>
+  auto Get(std::string key, Token&& token = {}) {
     return Read(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,
-                std::forward<Token>(token)...);
+                std::forward<Token>(token));
   }
   // Returns a Result<std::vector<std::optional<T>>> in the order of the keys. One call reads up to
   // 2,000 of them.
-  template <class T = std::string, class... Token>
-  auto GetMany(std::vector<std::string> keys, Token&&... token) {
+  template <class T = std::string, class Token = Blocking>
+  auto GetMany(std::vector<std::string> keys, Token&& token = {}) {
     return Read(internal::QueriesForKeys(std::move(keys)), internal::DecodeValues<T>,
-                std::forward<Token>(token)...);
+                std::forward<Token>(token));
   }
   // Returns a Result<std::vector<Row<T>>> with the keys below the prefix, in their order. A key
   // that another client adds to the listed part of the range, or deletes from it, is a conflict.
-  template <class T = std::string, class... Token>
-  auto List(const std::string& prefix, const ListOptions& options = {}, Token&&... token) {
+  template <class T = std::string, class Token = Blocking>
+  auto List(const std::string& prefix, ListOptions options = {}, Token&& token = {}) {
+    return ListAfter<T>(prefix, KeyPart(), options, std::forward<Token>(token));
+  }
+  template <class T = std::string, internal::TokenInsteadOf<ListOptions> Token>
+  auto List(const std::string& prefix, Token&& token) {
+    return List<T>(prefix, {}, std::forward<Token>(token));
+  }
+  // Like List(), but begins after the last id of the previous page, unless that is empty.
+  template <class T = std::string, class Token = Blocking>
+  auto ListAfter(const std::string& prefix, const KeyPart& after, ListOptions options,
+                 Token&& token = {}) {
     const auto decode =
         [offset = prefix.size()](const internal::ReadResult& read) -> Result<std::vector<Row<T>>> {
       std::vector<Row<T>> rows;
@@ -220,7 +167,8 @@ class Transaction {
       }
       return rows;
     };
-    return Read(internal::QueriesForList(prefix, options), decode, std::forward<Token>(token)...);
+    return Read(internal::QueriesForList(prefix, after, options), decode,
+                std::forward<Token>(token));
   }
 
   template <class T>
@@ -235,25 +183,30 @@ class Transaction {
 
   // Writes everything or nothing, and ends the transaction; ABORTED after a conflict. Transact()
   // calls it if the function has not.
-  Status Commit();
-  template <class Token>
-  auto Commit(Token&& token) {
-    return internal::Initiate<Status>(
-        [state = state_](Done<Status> done) { return StartCommit(state, std::move(done)); },
-        std::forward<Token>(token));
+  template <class Token = Blocking>
+  auto Commit(Token&& token = {}) {
+    return CommitFor([] { return Status(); }, std::forward<Token>(token));
   }
 
   // The revision of all reads; none before the first one. After a commit, that of the writes.
   [[nodiscard]] Revision revision() const;
   // True if the transaction has failed because keys have changed, or its revision was compacted.
   [[nodiscard]] bool has_conflict() const;
-  // Forgets all reads and writes, for another attempt. Returns how long the caller should pause
-  // first, or DEADLINE_EXCEEDED if no time would be left.
-  [[nodiscard]] Result<Milliseconds> Restart();
+  // Forgets all reads and writes, and pauses, for another attempt after a conflict. Returns a
+  // Status, which is DEADLINE_EXCEEDED if no time would be left.
+  template <class Token = Blocking>
+  auto Restart(Token&& token = {}) {
+    const auto start = [state = state_](Done<Status> done) {
+      return StartRestart(state, std::move(done));
+    };
+    return internal::Run<Status>(core(), start, std::forward<Token>(token));
+  }
 
  private:
   friend class Kv;
-  friend class QueueWorker;
+  friend class KvOrTransaction;
+  friend class internal::TableCalls;
+  friend struct internal::TaskRun;
   template <class T>
   friend class Queue;
   template <class T>
@@ -262,58 +215,86 @@ class Transaction {
   class AsyncRun;
   using Rows = Result<internal::ReadResult>;
 
-  // `decode` turns a ReadResult into a Result. The asynchronous forms share the state, so they may
-  // outlive the Transaction.
-  template <class Decode>
-  auto Read(const internal::ReadRequest& request, Decode decode) {
-    const Rows rows = ReadStored(request);
-    return rows.ok() ? decode(*rows) : rows.status();
-  }
+  explicit Transaction(std::shared_ptr<State> state) : state_(std::move(state)) {}
+  // This is the transaction of a task. It may run for any time, and a fixed number of conflicts
+  // ends it. Its commit finishes the task.
+  Transaction(Kv kv, SettleRequest finish);
+
+  // `decode` turns a ReadResult into a Result. With a token, the operation shares the state, so it
+  // may outlive the Transaction.
   template <class Decode, class Token>
   auto Read(internal::ReadRequest request, Decode decode, Token&& token) {
     using Answer = std::invoke_result_t<Decode&, const internal::ReadResult&>;
-    return internal::Initiate<Answer>(
-        [state = state_, decode, request = std::move(request)](Done<Answer> done) mutable {
-          return StartRead(state, std::move(request),
-                           [decode, done = std::move(done)](const Rows& rows) mutable {
-                             done(rows.ok() ? decode(*rows) : rows.status());
-                           });
-        },
-        std::forward<Token>(token));
+    if constexpr (internal::IsBlocking<Token>) {
+      const Rows rows = ReadStored(request);
+      return rows.ok() ? decode(*rows) : Answer(rows.status());
+    } else {
+      auto start = [state = state_, decode,
+                    request = std::move(request)](Done<Answer> done) mutable {
+        return StartRead(state, std::move(request),
+                         [decode, done = std::move(done)](const Rows& rows) mutable {
+                           done(rows.ok() ? decode(*rows) : Answer(rows.status()));
+                         });
+      };
+      return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
+    }
   }
-  // Commits, and returns the value() of a Number or an UpdatedRow of this transaction.
-  template <class Value, class Pending>
-  Result<Value> CommitFor(const Pending& pending) {
-    KEEL_RETURN_IF_ERROR(Commit());
-    return pending.value();
+  // Commits, and returns the Status or the Result of `value()`.
+  template <class Value, class Token>
+  auto CommitFor(Value value, Token&& token) {
+    using Answer = std::invoke_result_t<Value&>;
+    if constexpr (internal::IsBlocking<Token>) {
+      Status status = CommitNow();
+      return status.ok() ? value() : Answer(std::move(status));
+    } else {
+      const auto start = [state = state_, value](Done<Answer> done) {
+        return StartCommit(state, [value, done = std::move(done)](Status status) mutable {
+          done(status.ok() ? value() : Answer(std::move(status)));
+        });
+      };
+      return internal::Initiate<Answer>(start, std::forward<Token>(token));
+    }
   }
-  template <class Value, class Pending, class Token>
-  auto CommitFor(const Pending& pending, Token&& token) {
-    return internal::Initiate<Result<Value>>(
-        [state = state_, pending](Done<Result<Value>> done) {
-          return StartCommit(state, [pending, done = std::move(done)](Status status) mutable {
-            status.ok() ? done(pending.value()) : done(std::move(status));
-          });
-        },
-        std::forward<Token>(token));
-  }
+  [[nodiscard]] const Dispatcher& core() const;
   Rows ReadStored(const internal::ReadRequest& request);
+  Status CommitNow();
   static Operation StartRead(std::shared_ptr<State> state, internal::ReadRequest request,
                              Done<Rows> done);
   static Operation StartCommit(std::shared_ptr<State> state, Done<Status> done);
+  static Operation StartRestart(const std::shared_ptr<State>& state, Done<Status> done);
   void PutEncoded(std::string key, Result<std::string> value, Expiry expiry);
   // Adds a write. An error fails the transaction.
   Number Log(Result<Txn::Step> step);
   // Returns how many inserts of this run precede that of the reference.
   [[nodiscard]] Result<uint32_t> FindInsert(const Reference& reference) const;
   [[nodiscard]] Result<std::vector<FieldReference>> FindInserts(const References& references) const;
-  // Lets the function run for any time. A fixed number of conflicts then ends the transaction.
-  void ApplyTimeoutToEachCall();
 
   const std::shared_ptr<State> state_;
 };
 
+// The first argument of a read of a table: a Transaction, or a Kv, which gets a transaction for
+// this read alone.
+class KvOrTransaction {
+ public:
+  // NOLINTBEGIN(google-explicit-constructor): callers pass either one directly.
+  KvOrTransaction(const Kv& kv) : txn_(kv) {}
+  KvOrTransaction(Transaction& txn) : txn_(txn.state_) {}
+  // NOLINTEND(google-explicit-constructor)
+
+  Transaction* operator->() const { return &txn_; }
+  Transaction& operator*() const { return txn_; }
+
+ private:
+  mutable Transaction txn_;
+};
+
 namespace internal {
+
+template <class T>
+concept IsAwaitable = requires {
+  typename T::executor_type;
+  typename T::value_type;
+};
 
 template <class Returned>
 struct TransactResultOf {
@@ -331,6 +312,42 @@ template <>
 struct TransactResultOf<void> {
   using Type = Status;
 };
+template <IsAwaitable Coroutine>
+struct TransactResultOf<Coroutine> : TransactResultOf<typename Coroutine::value_type> {};
+template <class Function, class... Arguments>
+using TransactResult =
+    typename TransactResultOf<std::invoke_result_t<Function&, Arguments...>>::Type;
+
+// Calls a function of the program that may also return nothing.
+template <class Answer, class Function, class... Arguments>
+Answer CallForResult(Function& function, Arguments&... arguments) {
+  using Returned = std::invoke_result_t<Function&, Arguments&...>;
+  static_assert(
+      !IsAwaitable<Returned>,
+      "this function is a coroutine: pass a completion token, such as use_awaitable, last");
+  if constexpr (std::is_void_v<Returned> || IsAwaitable<Returned>) {
+    (void)function(arguments...);
+    return Answer();
+  } else {
+    return function(arguments...);
+  }
+}
+
+template <class Answer, class Function>
+Answer RepeatUntilCommitted(Transaction& txn, Function& function) {
+  while (true) {
+    try {
+      Answer result = CallForResult<Answer>(function, txn);
+      const Status committed = result.ok() ? txn.Commit() : Status();
+      if (!txn.has_conflict() && committed.ok()) return result;
+      if (!txn.has_conflict()) return committed;
+    } catch (...) {
+      // The function may have turned the error of a conflict into an exception.
+      if (!txn.has_conflict()) throw;
+    }
+    KEEL_RETURN_IF_ERROR(txn.Restart());
+  }
+}
 
 }  // namespace internal
 
@@ -341,33 +358,21 @@ struct TransactResultOf<void> {
 //
 // If the function returns nothing or a Status, Transact() returns a Status. If it returns a T or a
 // Result<T>, Transact() returns a Result<T>.
-template <class Function>
-auto Transact(Kv kv, Function function) ->
-    typename internal::TransactResultOf<std::invoke_result_t<Function&, Transaction&>>::Type {
-  using Returned = std::invoke_result_t<Function&, Transaction&>;
-  static_assert(
-      !requires { typename Returned::executor_type; },
-      "for a coroutine, use AsyncTransact() of <keel/async_transact.h>");
-  Transaction txn(std::move(kv));
-  while (true) {
-    try {
-      if constexpr (std::is_void_v<Returned>) {
-        function(txn);
-        Status committed = txn.Commit();
-        if (!txn.has_conflict()) return committed;
-      } else {
-        typename internal::TransactResultOf<Returned>::Type result = function(txn);
-        const Status committed = result.ok() ? txn.Commit() : Status();
-        if (!txn.has_conflict() && committed.ok()) return result;
-        if (!txn.has_conflict()) return committed;
-      }
-    } catch (...) {
-      // The function may have turned the error of a conflict into an exception.
-      if (!txn.has_conflict()) throw;
-    }
-    KEEL_ASSIGN_OR_RETURN(const Milliseconds pause, txn.Restart());
-    std::this_thread::sleep_for(pause);
+//
+// With a token, the function runs on the handler's executor. If it reads, it should be a coroutine
+// that returns an awaitable of one of these types, and passes a token to each read. As with
+// co_spawn, a callback gets two arguments: the function's exception, and the result.
+template <class Function, class Token = Blocking>
+auto Transact(const Kv& kv, Function&& function, Token&& token = {}) {
+  internal::CheckTemporary<Function, Token>();
+  if constexpr (internal::IsBlocking<Token>) {
+    Transaction txn(kv);
+    return internal::RepeatUntilCommitted<internal::TransactResult<Function, Transaction&>>(
+        txn, function);
+  } else {
+    return internal::AsioFor<Token>::Calls::Transact(kv, std::forward<Function>(function),
+                                                     std::forward<Token>(token));
   }
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -3,13 +3,12 @@
 // All operations of the list take effect at one revision.
 //
 //   Txn().If(ModRevisionOf("stock") == stock.mod_revision)
-//        .Then(PutRequest{.key = "stock", .value = "41"}, PutRequest{.key = "order/7", ...})
-//        .Else(GetRequest{.range = KeyRange::One("stock")});
+//        .Then(PutRequest("stock", "41"), PutRequest("order/7", "a teapot"))
+//        .Else(GetRequest(KeyRange::One("stock")));
 //
 // Counters need no condition (docs/reference/counters.md):
 //
-//   Txn().Then(AddRequest{.key = "stock", .delta = -1, .min = 0},
-//              PutRequest{.key = "cart/ann", .value = "a teapot"});
+//   Txn().Then(AddRequest("stock", -1, {.min = 0}), PutRequest("cart/ann", "a teapot"));
 //
 // A Txn is a plain value; nothing runs until Kv::Commit(). A Txn can be an operation of another
 // Txn.
@@ -23,11 +22,12 @@
 #include <variant>
 #include <vector>
 
+#include "keel/async.h"
 #include "keel/requests.h"
 #include "keel/table_requests.h"
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Compare {
   enum class Subject : uint8_t {
@@ -41,11 +41,14 @@ struct Compare {
   };
   enum class Relation : uint8_t { kEqual, kGreater, kLess, kNotEqual };
 
+  Compare(KeyRange keys, Subject what, Relation how)
+      : range(std::move(keys)), subject(what), relation(how) {}
+
   // If this is a range, the comparison must hold for every key in it, except for kCount. A key that
   // does not exist counts as 0; for kValue no comparison holds for it.
   KeyRange range;
-  Subject subject = Subject::kVersion;
-  Relation relation = Relation::kEqual;
+  Subject subject;
+  Relation relation;
   uint64_t number = 0;  // for all subjects but kValue; for kNumber, the bits of an int64_t
   std::string value;    // for kValue
 };
@@ -57,7 +60,7 @@ struct Compared {
   Compare::Subject subject;
 
   [[nodiscard]] Compare Against(Compare::Relation relation, const Value& value) const {
-    Compare compare{.range = range, .subject = subject, .relation = relation};
+    Compare compare(range, subject, relation);
     if constexpr (std::same_as<Value, std::string>) {
       compare.value = value;
     } else if constexpr (std::integral<Value>) {
@@ -105,8 +108,14 @@ class Txn {
   // keel/transaction.h uses the last two, which api/keel/kv.proto describes.
   enum class Mode : uint8_t { kBranches, kSteps, kPreview };
 
-  Txn() = default;
-  explicit Txn(Mode mode) : mode_(mode) {}
+  // These are not inline, because the variant makes them slow to compile.
+  Txn();
+  explicit Txn(Mode mode);
+  Txn(const Txn& other);
+  Txn(Txn&& other) noexcept;
+  Txn& operator=(const Txn& other);
+  Txn& operator=(Txn&& other) noexcept;
+  ~Txn();
 
   template <class... Compares>
   Txn& If(Compares... compares) & {
@@ -114,13 +123,13 @@ class Txn {
     return *this;
   }
   template <class... Steps>
-  Txn& Then(Steps... steps) & {
-    (then_.emplace_back(std::move(steps)), ...);
+  Txn& Then(Steps&&... steps) & {
+    (Append(&then_, std::forward<Steps>(steps)), ...);
     return *this;
   }
   template <class... Steps>
-  Txn& Else(Steps... steps) & {
-    (else_.emplace_back(std::move(steps)), ...);
+  Txn& Else(Steps&&... steps) & {
+    (Append(&else_, std::forward<Steps>(steps)), ...);
     return *this;
   }
   template <class... Compares>
@@ -128,12 +137,12 @@ class Txn {
     return std::move(If(std::move(compares)...));
   }
   template <class... Steps>
-  Txn&& Then(Steps... steps) && {
-    return std::move(Then(std::move(steps)...));
+  Txn&& Then(Steps&&... steps) && {
+    return std::move(Then(std::forward<Steps>(steps)...));
   }
   template <class... Steps>
-  Txn&& Else(Steps... steps) && {
-    return std::move(Else(std::move(steps)...));
+  Txn&& Else(Steps&&... steps) && {
+    return std::move(Else(std::forward<Steps>(steps)...));
   }
 
   [[nodiscard]] Mode mode() const { return mode_; }
@@ -142,6 +151,12 @@ class Txn {
   [[nodiscard]] const std::vector<Step>& else_steps() const { return else_; }
 
  private:
+  template <class Given>
+  static void Append(std::vector<Step>* list, Given&& step) {
+    if constexpr (std::is_aggregate_v<Given>) internal::CheckTemporary<Given>();
+    list->emplace_back(std::forward<Given>(step));
+  }
+
   Mode mode_ = Mode::kBranches;
   std::vector<Compare> compares_;
   std::vector<Step> then_;
@@ -168,4 +183,4 @@ struct TxnResult {
   [[nodiscard]] const QueryResult& Query(size_t step) const;
 };
 
-}  // namespace keel::client
+}  // namespace keel

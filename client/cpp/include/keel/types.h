@@ -5,6 +5,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,7 +13,7 @@
 #include "base/ids.h"
 #include "base/result.h"
 
-namespace keel::client {
+namespace keel {
 
 using LeaseId = StrongId<struct LeaseIdTag>;
 
@@ -28,15 +29,15 @@ struct Header {
 };
 
 struct KeyValue {
-  std::string key;
-  std::string value;
+  std::string key = {};
+  std::string value = {};
   // The revisions at which the key was created and last changed.
-  Revision create_revision;
-  Revision mod_revision;
+  Revision create_revision = {};
+  Revision mod_revision = {};
   // Number of puts since the key was created.
   uint64_t version = 0;
   // The lease whose end deletes the key; none: the key has no lease.
-  LeaseId lease;
+  LeaseId lease = {};
   // The deadline of a key with a TTL, in milliseconds since 1970 on the cluster's clock; 0: none.
   uint64_t expires_at_ms = 0;
 
@@ -45,11 +46,14 @@ struct KeyValue {
 
 // One key, or all keys from `begin` up to but not including `end`, in the order of their bytes.
 struct KeyRange {
+  KeyRange() = default;
+  KeyRange(std::string first, std::string limit) : begin(std::move(first)), end(std::move(limit)) {}
+
   std::string begin;
   // Empty: only the key `begin`. A single zero byte: no upper end.
   std::string end;
 
-  [[nodiscard]] static KeyRange One(std::string key) { return {.begin = std::move(key)}; }
+  [[nodiscard]] static KeyRange One(std::string key) { return {std::move(key), ""}; }
   [[nodiscard]] static KeyRange Prefix(std::string_view prefix);
   // All keys that are greater than or equal to `key`.
   [[nodiscard]] static KeyRange From(std::string_view key);
@@ -95,4 +99,22 @@ enum class ErrorKind : uint8_t {
 [[nodiscard]] bool IsOutOfBounds(const Status& status);
 [[nodiscard]] bool IsOutOfBounds(const Status& status, std::string_view key);
 
-}  // namespace keel::client
+// For programs that use exceptions, OrThrow() returns the value of a result, or throws its error.
+class Error : public std::runtime_error {
+ public:
+  explicit Error(Status status) : runtime_error(status.ToString()), status_(std::move(status)) {}
+
+  [[nodiscard]] const Status& status() const { return status_; }
+  [[nodiscard]] ErrorKind kind() const { return ErrorKindOf(status_); }
+
+ private:
+  Status status_;
+};
+void OrThrow(const Status& status);
+template <class T>
+T OrThrow(Result<T> result) {
+  OrThrow(result.status());
+  return std::move(*result);
+}
+
+}  // namespace keel

@@ -10,7 +10,7 @@
 // failures that the network does not explain, such as a change larger than
 // Options::message_bytes_max. After a restore it ends with ErrorKind::kClusterChanged.
 //
-//   Watcher watcher(&client, {.range = KeyRange::Prefix("orders/")});
+//   Watcher watcher(client, {.range = KeyRange::Prefix("orders/")});
 //   for (const WatchBatch& batch : watcher) { ... }
 //
 // Next() waits or takes a completion token; only one Next() may run at a time. If `on_batch` is
@@ -29,10 +29,10 @@
 #include <vector>
 
 #include "keel/async.h"
-#include "keel/client.h"
+#include "keel/kv.h"
 #include "keel/types.h"
 
-namespace keel::client {
+namespace keel {
 
 struct Event {
   enum class Kind : uint8_t { kPut, kDelete };
@@ -55,8 +55,8 @@ struct WatchBatch {
 };
 
 struct WatchRequest {
-  KeyRange range;
-  Revision start;  // none: from now on
+  KeyRange range = {};
+  Revision start = {};  // none: from now on
   bool puts = true;
   bool deletes = true;
   bool previous = false;
@@ -77,8 +77,7 @@ class Watcher {
 
   // Starts the watch at once. `on_batch`, if given, is called with every batch and with the failure
   // that ends the watch.
-  Watcher(const Client* client, WatchRequest request, ViewOptions options = {},
-          OnBatch on_batch = {});
+  Watcher(const Kv& kv, WatchRequest request, OnBatch on_batch = {});
   Watcher(const Watcher&) = delete;
   Watcher& operator=(const Watcher&) = delete;
   ~Watcher();
@@ -89,7 +88,9 @@ class Watcher {
   template <class Token>
   auto Next(Token&& token) {
     return internal::Initiate<Result<WatchBatch>>(
-        [this](Done<Result<WatchBatch>> done) { return StartNext(std::move(done)); },
+        [state = state_](Done<Result<WatchBatch>> done) {
+          return StartNext(state, std::move(done));
+        },
         std::forward<Token>(token));
   }
   // Like Next(), but returns nothing if no batch arrives within the timeout.
@@ -98,6 +99,14 @@ class Watcher {
   // Waits until the server has created the watch, or returns the error that prevents it. The watch
   // delivers every change that happens after that, even without a `start`.
   Status WaitUntilCreated(Milliseconds timeout);
+  template <class Token>
+  auto WaitUntilCreated(Milliseconds timeout, Token&& token) {
+    return internal::Initiate<Status>(
+        [state = state_, timeout](Done<Status> done) {
+          return StartWait(state, timeout, std::move(done));
+        },
+        std::forward<Token>(token));
+  }
   // Asks the server how far this watch has come. The reply arrives as a batch without events,
   // even if WatchRequest::progress is not set.
   void RequestProgress();
@@ -140,10 +149,12 @@ class Watcher {
   [[nodiscard]] Status status() const;
 
  private:
-  Operation StartNext(Done<Result<WatchBatch>> done);
-
   struct State;
+  static Operation StartNext(const std::shared_ptr<State>& state, Done<Result<WatchBatch>> done);
+  static Operation StartWait(const std::shared_ptr<State>& state, Milliseconds timeout,
+                             Done<Status> done);
+
   const std::shared_ptr<State> state_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

@@ -6,9 +6,13 @@
 
 #include "tests/system/clients/cpp/wire.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 namespace {
+
+Result<PutResult> Put(const Kv& kv, const PutRequest& put) {
+  return kv.Put(put.key, put.value, PutOptions(put));
+}
 
 struct User {
   std::string name;
@@ -21,9 +25,9 @@ std::vector<Txn::Step> StepsOf(const Json& steps) {
   std::vector<Txn::Step> all;
   for (const Json& step : steps) {
     const auto op = step.at("op").get<std::string>();
-    if (op == "get") all.emplace_back(GetRequest{.range = RangeOf(step)});
+    if (op == "get") all.emplace_back(GetRequest(RangeOf(step)));
     if (op == "put") all.emplace_back(PutOf(step));
-    if (op == "delete") all.emplace_back(DeleteRequest{.range = RangeOf(step)});
+    if (op == "delete") all.emplace_back(DeleteRequest(RangeOf(step)));
     if (op == "add") all.emplace_back(AddOf(step));
   }
   return all;
@@ -75,7 +79,7 @@ Json RunTransact(const Kv& kv, const Json& request) {
       if (op != "interfere") {
         run.RunStep(&txn, op, step);
       } else if (runs <= step.at("runs").get<int>()) {
-        Unwrap(kv.Put(PutOf(step)));
+        Unwrap(Put(kv, PutOf(step)));
       }
     }
   }));
@@ -85,9 +89,9 @@ Json RunTransact(const Kv& kv, const Json& request) {
 
 Json RunList(const Kv& kv, const Json& request) {
   const bool descending = request.value("descending", false);
-  GetRequest get{.range = RangeOf(request),
-                 .limit = request.value("limit", uint64_t{0}),
-                 .order = descending ? GetRequest::Order::kDescend : GetRequest::Order::kAscend};
+  GetRequest get(RangeOf(request),
+                 {.limit = request.value("limit", uint64_t{0}),
+                  .order = descending ? GetRequest::Order::kDescend : GetRequest::Order::kAscend});
   if (request.contains("after")) {
     if (descending) get.range.end = BytesOf(request["after"]);
     if (!descending) get.range.begin = BytesOf(request["after"]) + '\0';
@@ -139,19 +143,22 @@ std::optional<Json> RunOnKeys(const Kv& kv, const std::string& op, const Json& r
   const std::string key = BytesOf(request.value("key", Json("")));
   if (op == "get") return Json{{"kv", ToJson(Unwrap(kv.Get(key)))}};
   if (op == "put")
-    return Json{{"revision", Unwrap(kv.Put(PutOf(request))).header.revision.value()}};
+    return Json{{"revision", Unwrap(Put(kv, PutOf(request))).header.revision.value()}};
   if (op == "delete") {
-    return Json{{"deleted", Unwrap(kv.Delete({.range = RangeOf(request)})).deleted}};
+    return Json{{"deleted", Unwrap(kv.Delete(RangeOf(request))).deleted}};
   }
   if (op == "list") return RunList(kv, request);
-  if (op == "add") return Json{{"value", Unwrap(kv.Add(AddOf(request))).value}};
+  if (op == "add") {
+    const AddRequest add = AddOf(request);
+    return Json{{"value", Unwrap(kv.Add(add.key, add.delta, Bounds(add))).value}};
+  }
   if (op == "transact") return RunTransact(kv, request);
   if (op == "ttl") {
     const std::optional<Milliseconds> left = Unwrap(kv.TimeToLive(key)).left;
     return Json{{"ttl_ms", left ? Json(left->count()) : Json()}};
   }
   if (op == "renew") {
-    const Status status = kv.Renew({.key = key, .ttl = TtlOf(request).value()}).status();
+    const Status status = kv.Renew(key, TtlOf(request).value()).status();
     if (status.code() != Code::kNotFound) Unwrap(status);
     return Json{{"renewed", status.ok()}};
   }
@@ -166,4 +173,4 @@ std::optional<Json> RunOnKeys(const Kv& kv, const std::string& op, const Json& r
   return Json{{"value", found ? DecodeTyped(type, found->value) : Json()}};
 }
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

@@ -1,6 +1,6 @@
 #include "tests/system/clients/cpp/live.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 namespace {
 
@@ -45,7 +45,7 @@ void LiveObject::LoadConfig(const Client* client, const Json& request) {
     Print({{"stream", stream}, {"closed", true}});
   };
   const std::lock_guard lock(loading_);
-  config_ = Unwrap(LiveConfig<Settings>::Load(client, BytesOf(request.at("prefix")), options));
+  config_ = Unwrap(LiveConfig<Settings>::Load(*client, BytesOf(request.at("prefix")), options));
 }
 
 Json LiveObject::Create(const Client* client, const std::string& op, const Json& request) {
@@ -58,14 +58,14 @@ Json LiveObject::Create(const Client* client, const std::string& op, const Json&
     const ServiceInstance instance{.address = request.at("address"),
                                    .weight = request.value("weight", 1),
                                    .labels = request.value("labels", Labels())};
-    registration_ = Unwrap(Registration::Register(client, service, instance));
+    registration_ = Unwrap(Registration::Register(*client, service, instance));
     return Json::object();
   }
   ResolveOptions options{.cache_directory = request.value("cache_directory", "")};
   options.on_change = [request](const std::vector<ServiceInstance>& instances) {
     Print({{"stream", request.at("name")}, {"instances", InstancesToJson(instances)}});
   };
-  resolver_ = Unwrap(Resolver::Resolve(client, service, options));
+  resolver_ = Unwrap(Resolver::Resolve(*client, service, options));
   return Run("instances", request);
 }
 
@@ -96,4 +96,4 @@ Json LiveObject::Run(const std::string& op, const Json& request) {
   return Json::object();
 }
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

@@ -12,7 +12,7 @@
 
 #include "tests/system/clients/cpp/wire.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 struct Database {
   std::string host;
@@ -46,4 +46,4 @@ class LiveObject {
   std::optional<Resolver> resolver_;
 };
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

@@ -12,7 +12,7 @@
 #include "tests/system/clients/cpp/live.h"
 #include "tests/system/clients/cpp/wire.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 namespace {
 
@@ -59,7 +59,7 @@ void PrintBatch(const std::string& name, const Result<WatchBatch>& batch) {
 // Observe() returns only from its callback, so the thread lasts until the next leader after
 // `close`.
 void Observe(const std::shared_ptr<Object>& object, const Json& request) {
-  (void)Elections(object->client.get())
+  (void)Elections(*object->client)
       .Observe(request.at("election").get<std::string>(), [&](const KeyValue& leader) {
         if (object->is_closed) return false;
         Print({{"stream", request.at("name")}, {"leader", ToJson(leader.value)}});
@@ -75,32 +75,34 @@ Json Create(const std::shared_ptr<Object>& object, const std::string& op, const 
     held->loss = ToJson(why);
   };
   const AcquireOptions acquire{.ttl = Seconds(request.value("ttl_s", 0)),
-                               .timeout = Milliseconds(request.value("wait_ms", 0)),
-                               .on_lost = on_lost};
+                               .timeout = Milliseconds(request.value("wait_ms", 0))};
   if (op == "watch") {
     const WatchRequest watch{.range = RangeOf(request),
                              .start = Revision(request.value("start", uint64_t{0})),
                              .previous = request.value("previous", false)};
-    object->watcher.emplace(client, watch, ViewOptions(),
+    object->watcher.emplace(*client, watch,
                             [name = request.at("name").get<std::string>()](
                                 const Result<WatchBatch>& batch) { PrintBatch(name, batch); });
-    Unwrap(object->watcher->WaitUntilCreated(Kv(client).view().timeout));
+    Unwrap(object->watcher->WaitUntilCreated(client->view().timeout));
   } else if (op == "lease") {
-    object->lease = Unwrap(Lease::Grant(client, {.ttl = acquire.ttl, .on_lost = on_lost}));
+    object->lease = Unwrap(Lease::Grant(*client, {.ttl = acquire.ttl}));
+    object->lease->OnLost(on_lost);
     return {{"lease", object->lease->id().value()}};
   } else if (op == "lock") {
-    Result<Lock> lock = Lock::Acquire(client, request.at("lock").get<std::string>(), acquire);
+    Result<Lock> lock = Lock::Acquire(*client, request.at("lock").get<std::string>(), acquire);
     if (request.contains("wait_ms") && lock.status().code() == Code::kDeadlineExceeded) {
       return {{"key", nullptr}};
     }
     object->lock = Unwrap(std::move(lock));
+    object->lock->OnLost(on_lost);
     return {{"key", object->lock->key()}};
   } else if (op == "campaign") {
-    object->election = Unwrap(Election::Campaign(client, request.at("election").get<std::string>(),
+    object->election = Unwrap(Election::Campaign(*client, request.at("election").get<std::string>(),
                                                  BytesOf(request.at("value")), acquire));
+    object->election->OnLost(on_lost);
     return {{"key", object->election->key()}};
   } else if (op == "work") {
-    object->worker = StartWork(Kv(client), request);
+    object->worker = StartWork(*client, request);
   } else if (op == "observe") {
     std::thread(Observe, object, request).detach();
   } else if (op == "load_config" || op == "register" || op == "resolve") {
@@ -139,11 +141,11 @@ class Driver {
     const auto object = std::make_shared<Object>();
     object->client = op == "open" ? std::make_shared<Client>(OptionsOf(request))
                                   : Find(request.at("client"))->client;
-    const Kv kv(object->client.get());
+    const Kv kv = *object->client;
     if (op == "txn") return RunTxn(kv, ConditionsOf(request), request);
     if (op == "leader") {
-      const auto leader = Unwrap(
-          Elections(object->client.get()).Leader({request.at("election").get<std::string>()}));
+      const auto leader =
+          Unwrap(Elections(*object->client).Leader({request.at("election").get<std::string>()}));
       return {{"value", leader ? ToJson(leader->value) : Json()}};
     }
     if (std::optional<Json> reply = RunOnKeys(kv, op, request)) return *reply;
@@ -204,10 +206,10 @@ class Driver {
 
 }  // namespace
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver
 
 int main() {
-  using keel::client::driver::Driver;
+  using keel::driver::Driver;
   Driver driver;
   std::cin.tie(nullptr);  // otherwise reading would flush the output without its mutex
   for (std::string line; std::getline(std::cin, line);) {

@@ -5,7 +5,7 @@
 
 #include "tests/system/clients/cpp/wire.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 namespace {
 
@@ -82,4 +82,4 @@ Json RunOnSample(const Kv& kv, const std::string& key, const Json& request) {
   return run(Json(record).at(name).get<std::string>());
 }
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

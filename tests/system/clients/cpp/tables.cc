@@ -1,14 +1,11 @@
 // The driver's requests for tables and queues.
-#include <keel/queue.h>
-#include <keel/table.h>
-
 #include <algorithm>
 #include <map>
 #include <vector>
 
 #include "tests/system/clients/cpp/wire.h"
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 namespace {
 
@@ -22,7 +19,7 @@ struct ShippedOrder {
 };
 KEEL_JSON(ShippedOrder, shipped)
 struct Shipment {
-  int64_t order = 0;
+  Reference order;
 };
 KEEL_JSON(Shipment, order)
 struct NarrowAddress {
@@ -40,11 +37,11 @@ Json PlaceOrder(const Kv& kv, const Table<Order>& orders, const Json& request) {
   const auto order = request.get<Order>();
   const std::optional<size_t> most = FindField<size_t>(request, "most");
   const auto place = [&](Transaction& txn) -> std::optional<Reference> {
-    if (most && Unwrap(orders.Query(txn, {.equal = {{"user", order.user}}})).rows.size() >= *most) {
+    if (most && Unwrap(orders.Query(txn, Where(&Order::user, order.user))).rows.size() >= *most) {
       return std::nullopt;
     }
     const Reference row = orders.Insert(txn, order);
-    queue.Enqueue(txn, {}, {.references = {{"order", row}}});
+    queue.Enqueue(txn, {row});
     return row;
   };
   const std::optional<Reference> row = Unwrap(Transact(kv, place));
@@ -63,10 +60,13 @@ class ProgramRun {
     if (action == "insert") {
       Insert(table, step);
     } else if (action == "update") {
-      RowUpdate update{.remove = step.value("remove", std::vector<std::string>())};
-      update.set = Split(step.value("set", Json::object()), &update.references);
+      RowUpdate<Untyped> update;
+      for (const auto& field : step.value("remove", std::vector<std::string>()))
+        update = update.Remove(field);
+      VisitFields(step, "set",
+                  [&](const auto& field, const auto& value) { update = update.Set(field, value); });
       for (const auto& [field, delta] : step.value("add", std::map<std::string, int64_t>())) {
-        update.add.push_back({.field = field, .delta = delta});
+        update = update.Add(field, delta);
       }
       table.Update(txn_, IdOf(step.at("id")), update);
     } else if (action == "delete_row") {
@@ -99,27 +99,37 @@ class ProgramRun {
   }
 
   void Insert(const Table<Json>& table, const Json& step) {
-    InsertOptions options;
-    const Json row = Split(step.at("row"), &options.references);
+    Json row = Json::object();
+    References references;
+    VisitFields(step, "row", [&]<class Value>(const std::string& field, const Value& value) {
+      if constexpr (std::same_as<Value, Reference>) {
+        references[field] = value;
+      } else {
+        row[field] = value;
+      }
+    });
     Reference reference;
     if (step.value("id", Json()).is_null()) {
-      reference = table.Insert(txn_, row, options);
+      reference = table.Insert(txn_, row, {}, references);
     } else {
-      table.InsertWithId(txn_, IdOf(step["id"]), row, options);
+      table.InsertWithId(txn_, IdOf(step["id"]), row, {}, references);
     }
     inserts_.push_back(reference);
   }
 
   Json ReadRows(const Table<Json>& table, const std::string& action, const Json& step) {
-    QueryOptions query{.order_by = step.value("order_by", ""),
-                       .descending = step.value("reverse", false),
-                       .limit = step.value("limit", uint64_t{0}),
-                       .fields = step.value("fields", std::vector<std::string>())};
+    const Selection<Untyped> fields(step.value("fields", std::vector<std::string>()));
     if (action == "get_row") {
-      const auto row = Unwrap(table.GetRow(txn_, IdOf(step.at("id")), query.fields));
+      const auto row = Unwrap(table.GetRow(txn_, IdOf(step.at("id")), fields));
       return row ? ShowValue(*row) : Json();
     }
-    query.equal = Split(step.value("equal", Json::object()), &query.references);
+    auto query = Query<Untyped>()
+                     .Descending(step.value("reverse", false))
+                     .Limit(step.value("limit", uint64_t{0}));
+    for (const std::string& field : fields.parts()) query = query.Select(field);
+    if (!step.value("order_by", "").empty()) query = query.OrderBy(step.value("order_by", ""));
+    VisitFields(step, "equal",
+                [&](const auto& field, const auto& value) { query = query.Where(field, value); });
     if (action == "count") return Unwrap(table.Count(txn_, query));
     Json found = Json::array();
     for (const TableRow<Json>& row : Unwrap(table.Query(txn_, query)).rows) {
@@ -132,17 +142,14 @@ class ProgramRun {
     if (id.is_object()) return inserts_.at(id.at("insert").get<size_t>());
     return id.is_string() ? RowId(id.get<std::string>()) : RowId(id.get<int64_t>());
   }
-  // Returns the fields that are no references.
-  Fields Split(const Json& object, References* references) const {
-    Fields fields;
+  // Passes each field of that part of the step with its value, which is JSON or a Reference.
+  template <class Visit>
+  void VisitFields(const Json& step, const char* part, Visit visit) const {
+    const Json object = step.value(part, Json::object());
     for (const auto& [name, value] : object.items()) {
-      if (value.contains("insert")) {
-        (*references)[name] = inserts_.at(value["insert"].get<size_t>());
-      } else {
-        fields[name] = value;
-      }
+      value.contains("insert") ? visit(name, inserts_.at(value["insert"].template get<size_t>()))
+                               : visit(name, value);
     }
-    return fields;
   }
 
   [[nodiscard]] Json ShowReference(const Reference& reference) const {
@@ -192,7 +199,7 @@ std::optional<Json> RunOnTable(const Kv& kv, const std::string& op, const Json& 
 QueueWorker StartWork(const Kv& kv, const Json& request) {
   const Table<ShippedOrder> orders(request.at("table").get<std::string>());
   const auto ship = [orders](const ClaimedTask<Shipment>& task, Transaction& txn) {
-    orders.Update(txn, task.body.order, {.add = {{"shipped"}}});
+    orders.Update(txn, task.body.order, Add(&ShippedOrder::shipped, 1));
   };
   return Queue<Shipment>(request.at("queue").get<std::string>())
       .Work(kv, ship,
@@ -200,4 +207,4 @@ QueueWorker StartWork(const Kv& kv, const Json& request) {
              .claim = Milliseconds(request.at("claim_ms").get<int64_t>())});
 }
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

@@ -4,7 +4,7 @@
 #include <map>
 #include <mutex>
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 void Print(const Json& line) {
   static std::mutex mutex;
@@ -82,18 +82,17 @@ std::optional<Milliseconds> TtlOf(const Json& request) {
 }
 
 PutRequest PutOf(const Json& request) {
-  return {.key = BytesOf(request.at("key")),
-          .value = BytesOf(request.at("value")),
-          .lease = LeaseId(request.value("lease", uint64_t{0})),
-          .ttl = TtlOf(request),
-          .create_only = request.value("create_only", false)};
+  return {BytesOf(request.at("key")),
+          BytesOf(request.at("value")),
+          {.lease = LeaseId(request.value("lease", uint64_t{0})),
+           .ttl = TtlOf(request),
+           .create_only = request.value("create_only", false)}};
 }
 
 AddRequest AddOf(const Json& request) {
-  return {.key = BytesOf(request.at("key")),
-          .delta = request.at("delta").get<int64_t>(),
-          .min = FindField<int64_t>(request, "min"),
-          .max = FindField<int64_t>(request, "max")};
+  return {BytesOf(request.at("key")),
+          request.at("delta").get<int64_t>(),
+          {.min = FindField<int64_t>(request, "min"), .max = FindField<int64_t>(request, "max")}};
 }
 
 Compare CompareOf(const Json& condition) {
@@ -112,4 +111,4 @@ Compare CompareOf(const Json& condition) {
       .Against(relation, Revision(number));
 }
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

@@ -13,7 +13,7 @@
 #include <string>
 #include <utility>
 
-namespace keel::client::driver {
+namespace keel::driver {
 
 using Json = nlohmann::json;
 
@@ -60,4 +60,4 @@ void Print(const Json& line);
 [[nodiscard]] Json RunTxn(const Kv& kv, Txn txn, const Json& request);
 [[nodiscard]] Compare CompareOf(const Json& condition);
 
-}  // namespace keel::client::driver
+}  // namespace keel::driver

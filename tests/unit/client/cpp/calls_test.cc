@@ -16,7 +16,7 @@
 #include "keel/maintenance.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr const char* kPut = "/etcdserverpb.KV/Put";
@@ -36,7 +36,7 @@ TEST(Calls, AWriteWithAnUnknownOutcomeIsRepeatedWithItsSequenceNumber) {
     return PutDone();
   });
   const Client client(members.ClientOptions());
-  const Result<PutResult> put = Kv(&client).Put("k", "v");
+  const Result<PutResult> put = client.Put("k", "v");
   EXPECT_TRUE(put.ok()) << put.status();
   const std::vector<ReceivedRequest> received = members.RequestsTo(kPut);
   ASSERT_EQ(received.size(), 3U);
@@ -44,7 +44,7 @@ TEST(Calls, AWriteWithAnUnknownOutcomeIsRepeatedWithItsSequenceNumber) {
     EXPECT_EQ(each.session, "1");
     EXPECT_EQ(each.sequence, "1");
   }
-  EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+  EXPECT_TRUE(client.Put("k", "v").ok());
   EXPECT_EQ(members.RequestsTo(kPut).back().sequence, "2");
   EXPECT_EQ(members.RequestsTo(kPut).back().acknowledged, "1");
 }
@@ -57,16 +57,16 @@ TEST(Calls, AReadOnlyTransactionIsRepeatedWithoutASequenceNumber) {
     return Answer{.message = etcdserverpb::TxnResponse().SerializeAsString()};
   });
   const Client client(members.ClientOptions());
-  const GetRequest get{.range = KeyRange::One("k")};
+  const GetRequest get(KeyRange::One("k"));
   const Txn reads = Txn().If(Exists("k")).Then(get, Txn().Else(get));
-  const Result<TxnResult> read = Kv(&client).Commit(reads);
+  const Result<TxnResult> read = client.Commit(reads);
   EXPECT_TRUE(read.ok()) << read.status();
   EXPECT_EQ(members.RequestsTo(kTxn).size(), 3U);
   for (const ReceivedRequest& each : members.RequestsTo(kTxn)) EXPECT_EQ(each.session, "");
   // A transaction that contains a write gets a sequence number, even if the write is in the branch
   // that does not run.
-  const Txn writes = Txn().Then(get, Txn().Else(DeleteRequest{.range = KeyRange::One("k")}));
-  EXPECT_TRUE(Kv(&client).Commit(writes).ok());
+  const Txn writes = Txn().Then(get, Txn().Else(DeleteRequest(KeyRange::One("k"))));
+  EXPECT_TRUE(client.Commit(writes).ok());
   EXPECT_EQ(members.RequestsTo(kTxn).back().session, "1");
 }
 
@@ -79,7 +79,7 @@ TEST(Calls, WithoutASessionAWriteWithAnUnknownOutcomeIsNotRepeated) {
     return Answer{.status = Unimplemented("unknown service keel.api.Session")};
   });
   const Client client(members.ClientOptions());
-  const Result<PutResult> put = Kv(&client).Put("k", "v");
+  const Result<PutResult> put = client.Put("k", "v");
   EXPECT_TRUE(IsOutcomeUnknown(put.status())) << put.status();
   EXPECT_EQ(members.RequestsTo(kPut).size(), 1U);
   EXPECT_EQ(members.RequestsTo(kPut)[0].session, "");
@@ -117,7 +117,7 @@ TEST(Calls, AWriteThatHadNoEffectIsRepeatedEvenWithoutExactlyOnce) {
   Options options = members.ClientOptions();
   options.exactly_once = false;
   const Client client(std::move(options));
-  EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+  EXPECT_TRUE(client.Put("k", "v").ok());
   EXPECT_EQ(members.RequestsTo(kPut).size(), 4U);
 }
 
@@ -127,7 +127,7 @@ TEST(Calls, ARefusedWriteIsNotRepeated) {
     return Answer{.status = ResourceExhausted("etcdserver: mvcc: database space exceeded")};
   });
   const Client client(members.ClientOptions());
-  EXPECT_EQ(Kv(&client).Put("k", "v").status(),
+  EXPECT_EQ(client.Put("k", "v").status(),
             ResourceExhausted("etcdserver: mvcc: database space exceeded"));
   EXPECT_EQ(members.RequestsTo(kPut).size(), 1U);
 }
@@ -144,7 +144,7 @@ TEST(Calls, ALostSessionIsReplacedUnlessTheWriteMayHaveTakenEffect) {
   });
   {
     const Client client(members.ClientOptions());
-    EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+    EXPECT_TRUE(client.Put("k", "v").ok());
     EXPECT_EQ(members.RequestsTo(kPut).back().session, "2");
     EXPECT_EQ(members.RequestsTo(kPut).back().sequence, "1");
   }
@@ -157,7 +157,7 @@ TEST(Calls, ALostSessionIsReplacedUnlessTheWriteMayHaveTakenEffect) {
     return Answer{.status = FailedPrecondition("etcdserver: session not found")};
   });
   const Client client(others.ClientOptions());
-  EXPECT_TRUE(IsOutcomeUnknown(Kv(&client).Put("k", "v").status()));
+  EXPECT_TRUE(IsOutcomeUnknown(client.Put("k", "v").status()));
   EXPECT_EQ(others.RequestsTo(kPut).size(), 2U);
 }
 
@@ -166,7 +166,7 @@ TEST(Calls, GoToTheLeaderOnceItIsKnown) {
   members.SetLeader(2);
   members.Serve(kPut, [](const ReceivedRequest& /*received*/) { return PutDone(); });
   const Client client(members.ClientOptions());
-  const Kv kv(&client);
+  const Kv kv = client;
   const auto until_leader_is = [&](const std::string& name) {
     while (true) {
       EXPECT_TRUE(kv.Put("k", "v").ok());
@@ -191,7 +191,7 @@ TEST(Calls, ReadsAreSpreadAndFailOver) {
     return Answer{.message = etcdserverpb::RangeResponse().SerializeAsString()};
   });
   const Client client(members.ClientOptions());
-  const Kv kv(&client);
+  const Kv kv = client;
   EXPECT_TRUE(kv.Get("k").ok());
   while (client.Endpoints().size() < 3) std::this_thread::sleep_for(Milliseconds(1));
   for (int i = 0; i < 30; ++i) EXPECT_TRUE(kv.Get("k").ok());
@@ -208,11 +208,11 @@ TEST(Calls, ACallToOneMemberIsNotSentToOthers) {
   FakeMembers members(3);
   members.SetDown(1, true);
   const Client client(members.ClientOptions());
-  const Maintenance there(&client, {.target = Target::At(FakeMembers::NameOf(1))});
+  const Maintenance there(client.WithTarget(Target::At(FakeMembers::NameOf(1))));
   EXPECT_EQ(there.Status({}).status().code(), Code::kUnavailable);
-  const Maintenance other(&client, {.target = Target::At(FakeMembers::NameOf(2))});
+  const Maintenance other(client.WithTarget(Target::At(FakeMembers::NameOf(2))));
   EXPECT_EQ(other.Status({})->header.member, NodeId(3));
-  const Maintenance nowhere(&client, {.target = Target::At("host:x")});
+  const Maintenance nowhere(client.WithTarget(Target::At("host:x")));
   EXPECT_EQ(nowhere.Status({}).status().code(), Code::kInvalidArgument);
 }
 
@@ -236,10 +236,10 @@ TEST(Calls, ACallDoesNotReturnToAHungLeaderWhileTheOthersElectANewOne) {
   options.timeout = std::chrono::minutes(5);
   options.attempt_timeout = Milliseconds(100);
   const Client client(options);
-  while (Kv(&client).Put("k", "v").ok() && !client.Endpoints().front().leader) continue;
+  while (client.Put("k", "v").ok() && !client.Endpoints().front().leader) continue;
   const size_t before = members.RequestsTo(kPut).size();
   hung = 1;
-  ASSERT_TRUE(Kv(&client).Put("k", "v").ok());
+  ASSERT_TRUE(client.Put("k", "v").ok());
   EXPECT_NE(members.RequestsTo(kPut).at(before + 2).member, 0U);
 }
 
@@ -259,14 +259,14 @@ TEST(Calls, PickFirstKeepsToTheFirstVoterThatKnowsALeaderUntilItFails) {
   const Client client(PickFirstOptions(&members, 4));
   std::set<size_t> contacted;
   for (int i = 0; i < 9; ++i) {
-    ASSERT_TRUE(Kv(&client).Get("k").ok());
+    ASSERT_TRUE(client.Get("k").ok());
     contacted.insert(members.RequestsTo(kRange).back().member);
   }
   ASSERT_EQ(contacted.size(), 1U);
   const size_t first = *contacted.begin();
   EXPECT_GE(first, 2U);
   members.SetDown(first, true);
-  EXPECT_TRUE(Kv(&client).Get("k").ok());
+  EXPECT_TRUE(client.Get("k").ok());
   EXPECT_EQ(members.RequestsTo(kRange).back().member, first == 2 ? 3U : 2U);
 }
 
@@ -331,7 +331,7 @@ TEST(Calls, AWriteWithoutAReplyHasAnUnknownOutcome) {
   });
   const Client client(members.ClientOptions());
   // This call opens the session.
-  EXPECT_TRUE(Kv(&client).Delete("k").ok());
+  EXPECT_TRUE(client.Delete("k").ok());
   const Status write = BeginWithTimeout(client, Milliseconds(200), /*puts=*/true).get();
   EXPECT_TRUE(IsOutcomeUnknown(write)) << write;
   EXPECT_EQ(write.code(), Code::kDeadlineExceeded);
@@ -345,7 +345,7 @@ TEST(Calls, AMemberThatDoesNotReplyIsAvoided) {
   Options options = members.ClientOptions();
   options.attempt_timeout = Milliseconds(50);
   const Client client(std::move(options));
-  const Kv kv(&client);
+  const Kv kv = client;
   for (int i = 0; i < 5; ++i) EXPECT_TRUE(kv.Put("k", "v").ok());
   std::set<std::string> sequences;
   for (const ReceivedRequest& received : members.RequestsTo(kPut)) {
@@ -362,14 +362,14 @@ TEST(Calls, SendTheCredentialsOfTheirClient) {
   });
   {
     const Client client(members.ClientOptions());
-    EXPECT_EQ(Kv(&client).Put("k", "v").status().code(), Code::kUnauthenticated);
+    EXPECT_EQ(client.Put("k", "v").status().code(), Code::kUnauthenticated);
   }
   Options options = members.ClientOptions();
   options.credentials = [] {
     return std::vector<std::pair<std::string, std::string>>{{"token", "secret"}};
   };
   const Client client(std::move(options));
-  EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+  EXPECT_TRUE(client.Put("k", "v").ok());
 }
 
 TEST(Calls, CanBeCancelledThroughTheirSlot) {
@@ -378,11 +378,10 @@ TEST(Calls, CanBeCancelledThroughTheirSlot) {
   const Client client(members.ClientOptions());
   boost::asio::cancellation_signal signal;
   std::promise<Status> ended;
-  Kv(&client).Get(
-      {.range = KeyRange::One("k")},
-      boost::asio::bind_cancellation_slot(signal.slot(), [&](const Result<GetResult>& answer) {
-        ended.set_value(answer.status());
-      }));
+  client.Get(KeyRange::One("k"), boost::asio::bind_cancellation_slot(
+                                     signal.slot(), [&](const Result<GetResult>& answer) {
+                                       ended.set_value(answer.status());
+                                     }));
   while (members.RequestsTo(kRange).empty()) std::this_thread::sleep_for(Milliseconds(1));
   signal.emit(boost::asio::cancellation_type::terminal);
   EXPECT_EQ(ended.get_future().get().code(), Code::kCancelled);
@@ -394,8 +393,8 @@ TEST(Calls, EndWithTheirClient) {
   std::promise<Status> ended;
   {
     const Client client(members.ClientOptions());
-    Kv(&client).Get({.range = KeyRange::One("k")},
-                    [&](const Result<GetResult>& answer) { ended.set_value(answer.status()); });
+    client.Get(KeyRange::One("k"),
+               [&](const Result<GetResult>& answer) { ended.set_value(answer.status()); });
   }
   EXPECT_EQ(ended.get_future().get().code(), Code::kCancelled);
 }
@@ -403,13 +402,13 @@ TEST(Calls, EndWithTheirClient) {
 TEST(Calls, EveryOperationReportsAMissingTlsFile) {
   const Client client({.tls = TlsOptions{.trusted_ca_file = "/none/ca.pem"}});
   EXPECT_NE(client.status().message().find("cannot read /none/ca.pem"), std::string::npos);
-  EXPECT_EQ(Kv(&client).Put("k", "v").status(), client.status());
+  EXPECT_EQ(client.Put("k", "v").status(), client.status());
 }
 
 TEST(Calls, EveryOperationReportsInvalidOptions) {
   const Client client({.endpoints = {"no port:x"}});
   EXPECT_EQ(client.status().code(), Code::kInvalidArgument);
-  EXPECT_EQ(Kv(&client).Put("k", "v").status(), client.status());
+  EXPECT_EQ(client.Put("k", "v").status(), client.status());
 }
 
 TEST(Calls, OpeningASessionIgnoresTheLimitOfOperations) {
@@ -418,7 +417,7 @@ TEST(Calls, OpeningASessionIgnoresTheLimitOfOperations) {
   Options options = members.ClientOptions();
   options.operations_max = 1;
   const Client client(std::move(options));
-  const Result<PutResult> put = Kv(&client).Put("k", "v");
+  const Result<PutResult> put = client.Put("k", "v");
   EXPECT_TRUE(put.ok()) << put.status();
   EXPECT_EQ(members.RequestsTo(kPut).back().session, "1");
 }
@@ -429,9 +428,9 @@ TEST(Calls, OperationsAboveTheLimitAreRefusedAtOnce) {
   Options options = members.ClientOptions();
   options.operations_max = 10;
   const Client client(std::move(options));
-  const Kv kv(&client);
+  const Kv kv = client;
   for (int i = 0; i < 10; ++i) {
-    kv.Get({.range = KeyRange::One("k")}, [](const Result<GetResult>& /*answer*/) {});
+    kv.Get(KeyRange::One("k"), [](const Result<GetResult>& /*answer*/) {});
   }
   EXPECT_EQ(kv.Get("k").status().code(), Code::kResourceExhausted);
 }
@@ -445,7 +444,7 @@ TEST(Calls, AWriteWhoseReplyIsTooLargeHasAnUnknownOutcome) {
   members.Serve(kPut, lose);
   members.Serve(kRange, lose);
   const Client client(members.ClientOptions());
-  const Status write = Kv(&client).Put("k", "v").status();
+  const Status write = client.Put("k", "v").status();
   EXPECT_TRUE(IsOutcomeUnknown(write)) << write;
   EXPECT_EQ(write.code(), Code::kResourceExhausted);
   // The client must not repeat the put, because the next reply would be as large.
@@ -455,7 +454,7 @@ TEST(Calls, AWriteWhoseReplyIsTooLargeHasAnUnknownOutcome) {
     const Status raw = Call(client, kPut, etcdserverpb::PutRequest(), &response, {.retry = retry});
     EXPECT_TRUE(IsOutcomeUnknown(raw)) << raw;
   }
-  EXPECT_EQ(Kv(&client).Get("k").status(), too_large);
+  EXPECT_EQ(client.Get("k").status(), too_large);
 }
 
 TEST(Calls, AWriteWhoseReplyIsInvalidHasAnUnknownOutcome) {
@@ -464,12 +463,12 @@ TEST(Calls, AWriteWhoseReplyIsInvalidHasAnUnknownOutcome) {
   members.Serve(kPut, garble);
   members.Serve(kRange, garble);
   const Client client(members.ClientOptions());
-  const Status write = Kv(&client).Put("k", "v").status();
+  const Status write = client.Put("k", "v").status();
   EXPECT_TRUE(IsOutcomeUnknown(write)) << write;
   etcdserverpb::PutResponse response;
   const Status raw = Call(client, kPut, etcdserverpb::PutRequest(), &response);
   EXPECT_TRUE(IsOutcomeUnknown(raw)) << raw;
-  EXPECT_EQ(Kv(&client).Get("k").status(),
+  EXPECT_EQ(client.Get("k").status(),
             Internal("the server's response is not a valid Protobuf message"));
 }
 
@@ -483,7 +482,7 @@ TEST(Calls, AWriteWaitsWhileTheWindowOfItsSessionIsFull) {
   const Client client(std::move(options));
   std::future<Status> first = BeginWithTimeout(client, Milliseconds(1'000), /*puts=*/true);
   while (members.RequestsTo(kPut).empty()) std::this_thread::sleep_for(Milliseconds(1));
-  const Kv patient(&client);
+  const Kv patient = client;
   EXPECT_TRUE(patient.Put("b", "").ok());
   EXPECT_TRUE(patient.Put("c", "").ok());
   // The first put fills the session's window until its timeout; then the fourth one can start.
@@ -493,4 +492,4 @@ TEST(Calls, AWriteWaitsWhileTheWindowOfItsSessionIsFull) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

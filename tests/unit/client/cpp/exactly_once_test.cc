@@ -6,7 +6,7 @@
 #include "keel/kv.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 using Answer = FakeMembers::Answer;
@@ -19,7 +19,7 @@ TEST(Clones, AWriteLeavesASessionThatACloneUses) {
       return received.session == "1" ? Answer{.status = FailedPrecondition(refusal)} : Answer();
     });
     const Client client(members.ClientOptions());
-    EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+    EXPECT_TRUE(client.Put("k", "v").ok());
   }
 }
 
@@ -28,8 +28,8 @@ TEST(Clones, AForkedChildMustNotUseTheClientOfItsParent) {
   Options options;
   options.own_thread = false;
   const Client client(options);
-  EXPECT_DEATH((void)Kv(&client).Put("k", "v"), "make a new one after fork");
+  EXPECT_DEATH((void)client.Put("k", "v"), "make a new one after fork");
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

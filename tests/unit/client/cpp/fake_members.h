@@ -25,7 +25,7 @@
 #include "net/rpc/method_table.h"
 #include "tests/support/net/local_channel.h"
 
-namespace keel::client {
+namespace keel {
 
 // A unary request as it arrived at a member.
 struct ReceivedRequest {
@@ -250,11 +250,11 @@ class FakeMembers {
 inline std::future<Status> BeginWithTimeout(const Client& client, Milliseconds timeout, bool puts) {
   const auto ended = std::make_shared<std::promise<Status>>();
   std::future<Status> status = ended->get_future();
-  client.core()->Post([kv = Kv(&client, {.timeout = timeout}), ended, puts] {
+  client.core()->Post([kv = client.WithTimeout(timeout), ended, puts] {
     const auto done = [ended](const auto& result) { ended->set_value(result.status()); };
-    puts ? kv.Put({.key = "k"}, done) : kv.Get({.range = KeyRange::One("k")}, done);
+    puts ? kv.Put("k", "", done) : kv.Get(KeyRange::One("k"), done);
   });
   return status;
 }
 
-}  // namespace keel::client
+}  // namespace keel

@@ -16,7 +16,7 @@
 #include "net/lifetime_token.h"
 #include "net/rpc/channel.h"
 
-namespace keel::client {
+namespace keel {
 
 class FaultyChannel final : public net::Channel {
  public:
@@ -134,4 +134,4 @@ class FaultyChannel final : public net::Channel {
   net::LifetimeToken alive_;
 };
 
-}  // namespace keel::client
+}  // namespace keel

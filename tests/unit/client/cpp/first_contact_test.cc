@@ -11,7 +11,7 @@
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr const char* kRangeMethod = "/etcdserverpb.KV/Range";
@@ -23,17 +23,15 @@ TEST(FirstContact, OnlyAClientThatHasNeverReachedAMemberGivesUpEarly) {
   Options options = members.ClientOptions();
   options.first_contact_timeout = Milliseconds(1);
   const Client client(options);
-  const Status status = Kv(&client).Put("k", "v").status();
+  const Status status = client.Put("k", "v").status();
   EXPECT_EQ(status.code(), Code::kUnavailable);
   EXPECT_NE(status.message().find("check the endpoints"), std::string_view::npos) << status;
-  EXPECT_EQ(Watcher(&client, {.range = KeyRange::All()}).Next().status().code(),
-            Code::kUnavailable);
+  EXPECT_EQ(Watcher(client, {.range = KeyRange::All()}).Next().status().code(), Code::kUnavailable);
 
   members.SetDown(0, false);
-  ASSERT_TRUE(Kv(&client).Get("k").ok());
+  ASSERT_TRUE(client.Get("k").ok());
   members.SetDown(0, true);
-  EXPECT_EQ(Kv(&client, {.timeout = Milliseconds(50)}).Get("k").status().code(),
-            Code::kDeadlineExceeded);
+  EXPECT_EQ(client.WithTimeout(Milliseconds(50)).Get("k").status().code(), Code::kDeadlineExceeded);
 }
 
 TEST(FirstContact, ACertificateThatIsRefusedLaterIsTriedAgain) {
@@ -44,8 +42,8 @@ TEST(FirstContact, ACertificateThatIsRefusedLaterIsTriedAgain) {
     return FakeMembers::Answer{.status = Unavailable("the server refused the certificate")};
   });
   const Client client(members.ClientOptions());
-  EXPECT_TRUE(Kv(&client).Get("k").ok());
-  EXPECT_TRUE(Kv(&client).Get("k").ok());
+  EXPECT_TRUE(client.Get("k").ok());
+  EXPECT_TRUE(client.Get("k").ok());
   EXPECT_EQ(requests, 3);
 }
 
@@ -61,7 +59,7 @@ TEST(FirstContact, ACallReturnsToAMemberThatHungIfTheOthersAreDown) {
   options.timeout = Milliseconds(20'000);
   options.attempt_timeout = Milliseconds(50);
   const Client client(options);
-  const Status status = Kv(&client).Get("k").status();
+  const Status status = client.Get("k").status();
   EXPECT_TRUE(status.ok()) << status;
 }
 
@@ -74,9 +72,9 @@ TEST(FirstContact, AWatchOutlastsALoginThatTimesOut) {
   options.user = "ann";
   options.timeout = Milliseconds(20);
   const Client client(options);
-  const Watcher watcher(&client, {.range = KeyRange::All()});
+  const Watcher watcher(client, {.range = KeyRange::All()});
   for (int i = 0; i < 2; ++i) {
-    EXPECT_EQ(Kv(&client).Get("k").status().code(), Code::kDeadlineExceeded);
+    EXPECT_EQ(client.Get("k").status().code(), Code::kDeadlineExceeded);
   }
   EXPECT_TRUE(watcher.status().ok()) << watcher.status();
 }
@@ -94,7 +92,7 @@ TEST(FirstContact, AnAdvertisedAddressThatLeadsToAnotherClusterGetsNoCalls) {
   const Client client(members.ClientOptions());
   std::array<int, 3> reads{};
   while (reads[2] < 3) {
-    ASSERT_TRUE(Kv(&client).Get("k").ok());
+    ASSERT_TRUE(client.Get("k").ok());
     ++reads.at(members.RequestsTo(kRangeMethod).back().member);
   }
   EXPECT_EQ(reads[kStranger], 0);
@@ -134,7 +132,7 @@ class PassingAddress : public testing::TestWithParam<bool> {
 
   // Returns the member that has got the read.
   size_t Read(const Client& client) {
-    EXPECT_TRUE(Kv(&client).Get("k").ok());
+    EXPECT_TRUE(client.Get("k").ok());
     return members_.RequestsTo(kRangeMethod).back().member;
   }
 
@@ -175,11 +173,11 @@ TEST(FirstContact, ACallEndsAlthoughAWatchKeepsLookingForAMember) {
   options.endpoints.push_back(FakeMembers::NameOf(1));
   options.balance = Balance::kPickFirst;
   const Client client(options);
-  const Watcher watcher(&client, {.range = KeyRange::All()});
+  const Watcher watcher(client, {.range = KeyRange::All()});
   std::future<Status> read = BeginWithTimeout(client, Milliseconds(50), /*puts=*/false);
   ASSERT_EQ(read.wait_for(std::chrono::seconds(30)), std::future_status::ready);
   EXPECT_EQ(read.get().code(), Code::kDeadlineExceeded);
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -18,7 +18,7 @@
 #include "keel/lock.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr const char* kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -58,9 +58,9 @@ TEST_F(Holders, ALeaseThatCannotBeRenewedIsLostWhenItMayHaveExpired) {
   });
   const Client client(members_.ClientOptions());
   std::promise<Status> lost;
-  const Result<Lease> lease = Lease::Grant(
-      &client, {.ttl = Seconds(4), .on_lost = [&](const Status& why) { lost.set_value(why); }});
+  Result<Lease> lease = Lease::Grant(client, {.ttl = Seconds(4)});
   ASSERT_TRUE(lease.ok()) << lease.status();
+  lease->OnLost([&](const Status& why) { lost.set_value(why); });
   const Status why = lost.get_future().get();
   EXPECT_EQ(why.code(), Code::kDeadlineExceeded) << why;
   // The last failure is the member's reply, or the deadline of an attempt that began just before
@@ -74,13 +74,13 @@ TEST_F(Holders, TheDestructorOfALeaseWaitsForItsCallback) {
   const Client client(members_.ClientOptions());
   std::promise<void> began;
   std::atomic<bool> over = false;
-  std::optional<Lease> lease =
-      Lease::Keep(&client, LeaseId(7), {.on_lost = [&](const Status& /*why*/) {
-        began.set_value();
-        // Sleep, so that a destructor that does not wait would return before the callback ends.
-        std::this_thread::sleep_for(Milliseconds(50));
-        over = true;
-      }});
+  std::optional<Lease> lease = Lease::Keep(client, LeaseId(7));
+  lease->OnLost([&](const Status& /*why*/) {
+    began.set_value();
+    // Sleep, so that a destructor that does not wait would return before the callback ends.
+    std::this_thread::sleep_for(Milliseconds(50));
+    over = true;
+  });
   began.get_future().wait();
   lease.reset();
   EXPECT_TRUE(over);
@@ -107,7 +107,7 @@ TEST_F(Holders, ALockWithAnUnknownOutcomeLeavesTheQueue) {
   options.exactly_once = false;
   const Client client(std::move(options));
   // The test owns the lease, so the client must delete the key itself.
-  const Status failure = Lock::Acquire(&client, "door", {.lease = LeaseId(7)}).status();
+  const Status failure = Lock::Acquire(client, "door", {.lease = LeaseId(7)}).status();
   EXPECT_TRUE(IsOutcomeUnknown(failure)) << failure;
   EXPECT_FALSE(queued);
 }
@@ -134,7 +134,7 @@ TEST_F(Holders, ALockLeavesTheQueueHoweverLongTheClusterIsAway) {
   options.exactly_once = false;
   options.timeout = Milliseconds(500);
   const Client client(std::move(options));
-  EXPECT_FALSE(Lock::Acquire(&client, "door", {.lease = LeaseId(7)}).ok());
+  EXPECT_FALSE(Lock::Acquire(client, "door", {.lease = LeaseId(7)}).ok());
   EXPECT_FALSE(queued);
 }
 
@@ -165,17 +165,20 @@ TEST_F(Holders, WaitingLeavingAndObservingOutlastTooManyWrongPasswords) {
   Options options = members_.ClientOptions();
   options.user = "ann";
   const Client client(std::move(options));
-  const Status failure = Lock::Acquire(&client, "door", {.lease = LeaseId(7)}).status();
+  const Status failure = Lock::Acquire(client, "door", {.lease = LeaseId(7)}).status();
   EXPECT_EQ(failure.code(), Code::kFailedPrecondition) << failure;
   EXPECT_EQ(requests, 5) << "one request joins, two look at the queue, and two leave it";
-  EXPECT_EQ(Elections(&client).Observe("office", [](const KeyValue&) { return false; }), Status());
+  EXPECT_EQ(Elections(client).Observe("office", [](const KeyValue&) { return false; }), Status());
 }
 
 TEST_F(Holders, ALockWhoseLeaseIsLostWhileItWaitsIsNotAcquired) {
-  std::atomic<bool> lost = false;
+  std::optional<std::chrono::steady_clock::time_point> joined;
   members_.Serve(kKeepAlive, [](const ReceivedRequest& /*received*/) { return Renewed(0); });
   members_.Serve("/etcdserverpb.KV/Txn", [&](const ReceivedRequest& /*received*/) {
-    if (!lost) return FakeMembers::Answer{.status = Unavailable("etcdserver: leader changed")};
+    if (!joined) joined = std::chrono::steady_clock::now();
+    const bool has_expired = std::chrono::steady_clock::now() - *joined > Seconds(4);
+    if (!has_expired)
+      return FakeMembers::Answer{.status = Unavailable("etcdserver: leader changed")};
     // This reply says that the client has the lock.
     etcdserverpb::TxnResponse response;
     response.mutable_header()->set_revision(5);
@@ -185,8 +188,7 @@ TEST_F(Holders, ALockWhoseLeaseIsLostWhileItWaitsIsNotAcquired) {
     return FakeMembers::Answer{.message = response.SerializeAsString()};
   });
   const Client client(members_.ClientOptions());
-  const Result<Lock> lock = Lock::Acquire(
-      &client, "door", {.ttl = Seconds(1), .on_lost = [&](const Status& /*why*/) { lost = true; }});
+  const Result<Lock> lock = Lock::Acquire(client, "door", {.ttl = Seconds(1)});
   EXPECT_EQ(lock.status().code(), Code::kFailedPrecondition) << lock.status();
 }
 
@@ -241,7 +243,7 @@ TEST_F(Holders, ObserversGetALeaderWhoseKeyIsOlderThanTheLastProclamation) {
                        });
   const Client client(members_.ClientOptions());
   std::vector<std::string> seen;
-  const Status end = Elections(&client).Observe("primary", [&](const KeyValue& leader) {
+  const Status end = Elections(client).Observe("primary", [&](const KeyValue& leader) {
     seen.push_back(leader.value);
     return true;
   });
@@ -250,4 +252,4 @@ TEST_F(Holders, ObserversGetALeaderWhoseKeyIsOlderThanTheLastProclamation) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -21,7 +21,7 @@
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 class LateCalls : public testing::Test {
@@ -63,7 +63,7 @@ class LateCalls : public testing::Test {
     });
   }
   std::future<Result<PutResult>> StartPut() {
-    return Kv(client_.get()).Put({.key = "k"}, boost::asio::use_future);
+    return client_->Put("k", "", boost::asio::use_future);
   }
   // Starts a put, and lets member 0 reply after the client has handled the other member's reply.
   Status PutWithLateReply(const Answer& first, const Answer& late) {
@@ -71,7 +71,7 @@ class LateCalls : public testing::Test {
     ConnectToLeader();
     auto put = StartPut();
     Await([&] { return members_.RequestsTo(kPutPath).size() == 2; });
-    EXPECT_TRUE(Leases(client_.get()).Renew({.id = LeaseId(1)}).ok());
+    EXPECT_TRUE(Leases(*client_).Renew({.id = LeaseId(1)}).ok());
     Release(kPutPath, late);
     return put.get().status();
   }
@@ -102,14 +102,14 @@ TEST_F(LateCalls, AWriteIsHedgedWithItsSequenceNumber) {
 TEST_F(LateCalls, AReadIsHedged) {
   ServeOnlyAtFollowers({});
   Connect();
-  EXPECT_TRUE(Kv(client_.get()).Get("k").ok());
+  EXPECT_TRUE(client_->Get("k").ok());
   EXPECT_EQ(members_.RequestsTo(kRangePath).at(0).member, 0U);
 }
 
 TEST_F(LateCalls, AScanStaysAtAMemberThatAnswersProbes) {
   ServeOnlyAtFollowers({});
   Connect();
-  auto scan = Kv(client_.get()).Get({.range = KeyRange::All()}, boost::asio::use_future);
+  auto scan = client_->Get(KeyRange::All(), boost::asio::use_future);
   AwaitProbe();
   Release(kRangePath, {});
   EXPECT_TRUE(scan.get().ok());
@@ -119,9 +119,7 @@ TEST_F(LateCalls, AScanStaysAtAMemberThatAnswersProbes) {
 TEST_F(LateCalls, NeitherALargeWriteNorOneBehindItIsHedged) {
   ServeOnlyAtFollowers({});
   ConnectToLeader();
-  auto large =
-      Kv(client_.get())
-          .Put({.key = "k", .value = std::string(1'000'000, 'x')}, boost::asio::use_future);
+  auto large = (*client_).Put("k", std::string(1'000'000, 'x'), boost::asio::use_future);
   auto small = StartPut();
   Await([&] { return members_.RequestsTo(kPutPath).size() >= 2; });
   AwaitProbe();
@@ -155,7 +153,7 @@ TEST_F(LateCalls, AnIdempotentWriteWithoutASessionLeavesASilentMember) {
     return Answer{.silent = received.member == 0};
   });
   ConnectToLeader();
-  auto alarms = Maintenance(client_.get()).Alarms({}, boost::asio::use_future);
+  auto alarms = Maintenance(*client_).Alarms({}, boost::asio::use_future);
   Await([&] { return !members_.RequestsTo(kAlarmPath).empty(); });
   members_.SetFault(0, Fault::kFrozen);
   EXPECT_TRUE(alarms.get().ok());
@@ -221,7 +219,7 @@ TEST_F(LateCalls, AMemberThatRefusesAtOnceIsAvoidedUntilItHasALeader) {
   members_.Serve(kListPath, refuse);
   ConnectToLeader();
   const auto is_used = [&] {
-    EXPECT_TRUE(Kv(client_.get()).Get("k").ok());
+    EXPECT_TRUE(client_->Get("k").ok());
     return client_->Endpoints()[1].reachable;
   };
   Await([&] { return !is_used(); });
@@ -238,11 +236,11 @@ class SilentMember : public LateCalls, public testing::WithParamInterface<FakeMe
 TEST_P(SilentMember, AllCallsLeaveItWithoutABudgetAndFindTheNewLeader) {
   ServeOnlyAtFollowers({});
   ConnectToLeader();
-  const Kv kv(client_.get());
+  const Kv kv = *client_;
   std::vector<std::future<Result<PutResult>>> puts(500);
   std::vector<std::future<Result<GetResult>>> scans(30);
   for (auto& put : puts) put = StartPut();
-  for (auto& scan : scans) scan = kv.Get({.range = KeyRange::All()}, boost::asio::use_future);
+  for (auto& scan : scans) scan = kv.Get(KeyRange::All(), boost::asio::use_future);
   Await([&] { return members_.RequestsTo(kPutPath).size() == puts.size(); });
   members_.SetLeader(2);
   members_.SetFault(0, GetParam());
@@ -269,7 +267,7 @@ TEST_P(SilentMember, ALoginASessionAndARenewalLeaveIt) {
     members_.SetFault(0, Fault::kNone);
     ConnectToLeader();
     members_.SetFault(0, GetParam());
-    EXPECT_TRUE(first == "renewal" ? Leases(client_.get()).Renew({.id = LeaseId(1)}).ok()
+    EXPECT_TRUE(first == "renewal" ? Leases(*client_).Renew({.id = LeaseId(1)}).ok()
                                    : StartPut().get().ok());
   }
   EXPECT_EQ(members_.RequestsTo("/etcdserverpb.Auth/Authenticate").at(0).member, 0U);
@@ -280,10 +278,10 @@ TEST_P(SilentMember, PickFirstPicksAnother) {
   members_.Serve(kRangePath, [](const ReceivedRequest& /*received*/) { return Answer(); });
   options_.balance = Balance::kPickFirst;
   Connect();
-  EXPECT_TRUE(Kv(client_.get()).Get("k").ok());
+  EXPECT_TRUE(client_->Get("k").ok());
   const size_t first = members_.RequestsTo(kRangePath).back().member;
   members_.SetFault(first, GetParam());
-  for (int i = 0; i < 3; ++i) EXPECT_TRUE(Kv(client_.get()).Get("k").ok());
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(client_->Get("k").ok());
   EXPECT_EQ(members_.RequestsTo(kRangePath).size(), 5U);
 }
 
@@ -317,7 +315,7 @@ TEST_P(SilentMember, AnIdleWatchLeavesItWithoutAGap) {
                            });
   }
   Connect();
-  Watcher watcher(client_.get(), {.range = KeyRange::All(), .start = Revision(7)});
+  Watcher watcher(*client_, {.range = KeyRange::All(), .start = Revision(7)});
   EXPECT_EQ(watcher.Next()->events.at(0).kv.key, "0");
   members_.SetFault(0, GetParam());
   const KeyValue next = watcher.Next()->events.at(0).kv;
@@ -329,4 +327,4 @@ INSTANTIATE_TEST_SUITE_P(FrozenOrCutOff, SilentMember,
                          testing::Values(FakeMembers::Fault::kFrozen, FakeMembers::Fault::kCutOff));
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

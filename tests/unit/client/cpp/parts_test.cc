@@ -9,7 +9,7 @@
 #include "net/rpc/channel.h"
 #include "tests/unit/net/manual_executor.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 TEST(KeyRange, APrefixEndsAtTheNextPrefix) {
@@ -21,11 +21,10 @@ TEST(KeyRange, APrefixEndsAtTheNextPrefix) {
 
 TEST(KeyRange, StaysWithinThePrefixOfItsView) {
   const KeyRange one = WithPrefix("app/", KeyRange::One("k"));
-  EXPECT_EQ(one, (KeyRange{.begin = "app/k"}));
+  EXPECT_EQ(one, (KeyRange{"app/k", ""}));
   EXPECT_EQ(WithPrefix("app/", KeyRange::All()), KeyRange::Prefix("app/"));
-  EXPECT_EQ(WithPrefix("app/", KeyRange::From("m")), (KeyRange{.begin = "app/m", .end = "app0"}));
-  EXPECT_EQ(WithPrefix("app/", KeyRange::Prefix("m")),
-            (KeyRange{.begin = "app/m", .end = "app/n"}));
+  EXPECT_EQ(WithPrefix("app/", KeyRange::From("m")), (KeyRange{"app/m", "app0"}));
+  EXPECT_EQ(WithPrefix("app/", KeyRange::Prefix("m")), (KeyRange{"app/m", "app/n"}));
   // Without a prefix, the range of all keys stays unchanged.
   EXPECT_EQ(WithPrefix("", KeyRange::All()), KeyRange::All());
 }
@@ -152,22 +151,12 @@ TEST_F(PoolOfThree, RoundRobinUsesAllEndpointsEqually) {
   EXPECT_EQ(Spread({}, 9), (std::map<std::string, int>{{"a:1", 3}, {"b:1", 3}, {"c:1", 3}}));
 }
 
-TEST_F(PoolOfThree, PicksByWeight) {
-  options_.balance = Balance::kWeighted;
-  options_.weights = {{.endpoint = "a:1", .weight = 3}, {.endpoint = "c:1", .weight = 0}};
-  Fill();
-  EXPECT_EQ(Spread({}, 8), (std::map<std::string, int>{{"a:1", 6}, {"b:1", 2}}));
-}
-
 TEST_F(PoolOfThree, PicksTheFastestEndpointAsTheNearest) {
   Fill();
   pool_->OnAnswered(At(0), 900);
   pool_->OnAnswered(At(1), 200);
   pool_->OnAnswered(At(2), 500);
   EXPECT_EQ(Spread({.kind = Route::Kind::kNearest}, 4), (std::map<std::string, int>{{"b:1", 4}}));
-  options_.balance = Balance::kLatency;
-  const auto spread = Spread({}, 90);
-  EXPECT_GT(spread.at("b:1"), 40);
 }
 
 TEST_F(PoolOfThree, TheReadModeSelectsTheEndpoint) {
@@ -238,4 +227,4 @@ TEST_F(PoolOfThree, AClientWithTlsIgnoresAdvertisedAddressesWithout) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -26,7 +26,7 @@
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr uint64_t kThreads = 4;
@@ -122,21 +122,24 @@ class Counted {
     };
     switch (prng->Below(4)) {
       case 0:
-        watcher_ = std::make_unique<Watcher>(client, WatchRequest{.range = KeyRange::All()},
-                                             ViewOptions{}, count);
+        watcher_ =
+            std::make_unique<Watcher>(*client, WatchRequest{.range = KeyRange::All()}, count);
         break;
       case 1:
-        lease_ = Lease::Keep(client, LeaseId(7), {.on_lost = count});
+        lease_ = Lease::Keep(*client, LeaseId(7));
+        lease_->OnLost(count);
         break;
       case 2: {
-        Result<Lease> lease = Lease::Grant(client, {.on_lost = count});
+        Result<Lease> lease = Lease::Grant(*client);
         EXPECT_TRUE(lease.ok()) << lease.status();
+        lease->OnLost(count);
         lease_ = std::move(*lease);
         break;
       }
       default: {
-        Result<Lock> lock = Lock::Acquire(client, "door", {.on_lost = count});
+        Result<Lock> lock = Lock::Acquire(*client, "door");
         // The lock may fail because its lease has already expired.
+        if (lock.ok()) lock->OnLost(count);
         if (lock.ok()) lock_ = std::move(*lock);
       }
     }
@@ -166,7 +169,7 @@ void UseAndDestroy(FakeMembers* members, uint64_t seed) {
     std::vector<std::unique_ptr<Counted>> objects;
     for (uint64_t made = 0; made < kObjectsOfAClient; ++made) {
       objects.push_back(std::make_unique<Counted>(client.get(), &prng));
-      Kv(client.get()).StartPut({.key = "k"}, [](const Result<PutResult>& /*answer*/) {});
+      client->StartPut({"k", ""}, [](const Result<PutResult>& /*answer*/) {});
       // Destroy some objects here and some on the client's thread. The rest are destroyed with the
       // client.
       std::swap(objects.back(), objects[prng.Below(objects.size())]);
@@ -192,4 +195,4 @@ TEST(Stress, NoCallbackRunsAfterItsObjectIsDestroyed) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -15,7 +15,7 @@
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 constexpr const char* kWatch = "/etcdserverpb.Watch/Watch";
@@ -116,7 +116,7 @@ class Watching : public testing::Test {
 
   void Watch(WatchRequest request = {.range = KeyRange::All()}) {
     client_ = std::make_unique<Client>(members_.ClientOptions());
-    watcher_ = std::make_unique<Watcher>(client_.get(), std::move(request));
+    watcher_ = std::make_unique<Watcher>(*client_, std::move(request));
   }
   // Reads batches until `events` events have arrived, and returns them as "7:a 7:b | 8:c".
   [[nodiscard]] std::string Received(size_t events) {
@@ -241,8 +241,8 @@ TEST_F(Watching, OutlastsTooManyWrongPasswordsWhichDenyACall) {
   Options options = members_.ClientOptions();
   options.user = "ann";
   client_ = std::make_unique<Client>(std::move(options));
-  EXPECT_EQ(ErrorKindOf(Kv(client_.get()).Get("k").status()), ErrorKind::kDenied);
-  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()});
+  EXPECT_EQ(ErrorKindOf(client_->Get("k").status()), ErrorKind::kDenied);
+  watcher_ = std::make_unique<Watcher>(*client_, WatchRequest{.range = KeyRange::All()});
   EXPECT_EQ(Received(1), "5:a");
 }
 
@@ -280,7 +280,7 @@ TEST_F(Watching, PausesBeforeItReopensABrokenStream) {
   options.backoff_min = options.backoff_max = std::chrono::hours(1);
   options.own_thread = false;
   client_ = std::make_unique<Client>(std::move(options));
-  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()});
+  watcher_ = std::make_unique<Watcher>(*client_, WatchRequest{.range = KeyRange::All()});
   for (int i = 0; i < 1'000; ++i) client_->RunReady();
   EXPECT_EQ(scripts_.Starts().size(), 2U);
 }
@@ -293,7 +293,7 @@ TEST_F(Watching, APausedReaderLimitsWhatTheServerSends) {
   Options options = members_.ClientOptions();
   options.stream_buffer_bytes_max = 250'000;
   client_ = std::make_unique<Client>(std::move(options));
-  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()});
+  watcher_ = std::make_unique<Watcher>(*client_, WatchRequest{.range = KeyRange::All()});
   ASSERT_TRUE(watcher_->WaitUntilCreated(Milliseconds(60'000)).ok());
   std::this_thread::sleep_for(Milliseconds(50));
   // The buffer holds two events, and one more may exceed its limit.
@@ -305,7 +305,7 @@ TEST_F(Watching, PassesBatchesToTheCallback) {
   client_ = std::make_unique<Client>(members_.ClientOptions());
   std::promise<std::string> key;
   watcher_ = std::make_unique<Watcher>(
-      client_.get(), WatchRequest{.range = KeyRange::All()}, ViewOptions{},
+      *client_, WatchRequest{.range = KeyRange::All()},
       [&](const Result<WatchBatch>& batch) { key.set_value(batch->events.at(0).kv.key); });
   EXPECT_EQ(key.get_future().get(), "a");
 }
@@ -315,8 +315,8 @@ TEST_F(Watching, TheDestructorWaitsForTheCallback) {
   client_ = std::make_unique<Client>(members_.ClientOptions());
   std::promise<void> began;
   std::atomic<bool> over = false;
-  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()},
-                                       ViewOptions{}, [&](const Result<WatchBatch>& /*batch*/) {
+  watcher_ = std::make_unique<Watcher>(*client_, WatchRequest{.range = KeyRange::All()},
+                                       [&](const Result<WatchBatch>& /*batch*/) {
                                          began.set_value();
                                          // Sleep, so that a destructor that does not wait would
                                          // return before the callback ends.
@@ -336,14 +336,13 @@ TEST_F(Watching, TheCallbackMayDestroyTheWatcher) {
   auto own = std::make_shared<std::string>("key ");
   const std::weak_ptr<std::string> held = own;
   std::promise<void> made;
-  watcher_ = std::make_unique<Watcher>(
-      client_.get(), WatchRequest{.range = KeyRange::All()}, ViewOptions{},
-      [&, own = std::move(own),
-       ready = made.get_future().share()](const Result<WatchBatch>& batch) {
-        ready.wait();
-        watcher_.reset();
-        key.set_value(*own + batch->events.at(0).kv.key);
-      });
+  watcher_ = std::make_unique<Watcher>(*client_, WatchRequest{.range = KeyRange::All()},
+                                       [&, own = std::move(own), ready = made.get_future().share()](
+                                           const Result<WatchBatch>& batch) {
+                                         ready.wait();
+                                         watcher_.reset();
+                                         key.set_value(*own + batch->events.at(0).kv.key);
+                                       });
   made.set_value();
   EXPECT_EQ(key.get_future().get(), "key a");
   client_.reset();
@@ -353,10 +352,10 @@ TEST_F(Watching, TheCallbackMayDestroyTheWatcher) {
 TEST_F(Watching, RemovesTheViewsPrefixFromKeys) {
   scripts_.Add({.responses = {Created(4), Puts({{5, "app/a"}})}});
   client_ = std::make_unique<Client>(members_.ClientOptions());
-  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()},
-                                       ViewOptions{.prefix = "app/"});
+  watcher_ = std::make_unique<Watcher>(client_->WithPrefix("app/"),
+                                       WatchRequest{.range = KeyRange::All()});
   EXPECT_EQ(Received(1), "5:a");
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

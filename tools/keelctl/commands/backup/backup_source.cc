@@ -16,7 +16,7 @@ namespace keel::ctl {
 namespace {
 
 // The moment "now" stands for all that the archive has.
-restore::Target RestoreTargetAt(const client::Moment& moment) {
+restore::Target RestoreTargetAt(const keel::Moment& moment) {
   using Kind = restore::Target::Kind;
   if (moment.time_ms.has_value()) return {.kind = Kind::kTime, .time_ms = *moment.time_ms};
   if (moment.revision.IsNone()) return {};
@@ -74,7 +74,7 @@ Result<std::string> BackupSource::PlanSnapshot() {
 }
 
 Result<std::string> BackupSource::PlanArchive() {
-  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, MomentOf(context_, "to"));
+  KEEL_ASSIGN_OR_RETURN(const keel::Moment moment, MomentOf(context_, "to"));
   KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
   KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
   KEEL_ASSIGN_OR_RETURN(plan_, restore::PlanRestore(*archive_, RestoreTargetAt(moment), clock_));

@@ -30,7 +30,7 @@ void CheckPastDamage(const SurveyedMember& member, std::vector<Finding>* finding
 }
 
 // A user who may not read the reports of the instances gets no finding.
-void CheckInstances(const client::Client& client, std::vector<Finding>* findings) {
+void CheckInstances(const keel::Client& client, std::vector<Finding>* findings) {
   const auto reports = ReadReports(client, "");
   if (!reports.ok()) return;
   std::vector<std::string> names;

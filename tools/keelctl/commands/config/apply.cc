@@ -49,8 +49,8 @@ Result<document::Keys> ReadWantedKeys(const CommandContext& context) {
 }
 
 struct ApplyPlan {
-  std::vector<client::Change> changes;
-  std::vector<client::KeyValue> unchanged;  // wanted keys that already have their value
+  std::vector<keel::Change> changes;
+  std::vector<keel::KeyValue> unchanged;  // wanted keys that already have their value
   Revision read_at;
   size_t temporary_kept = 0;  // keys that --prune leaves, because a running program owns them
 };
@@ -76,8 +76,8 @@ Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wante
   const bool prunes = context.flags().Switch("prune");
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   ApplyPlan plan;
-  std::vector<client::KeyValue> before;
-  std::map<std::string, client::KeyValue> temporary;
+  std::vector<keel::KeyValue> before;
+  std::map<std::string, keel::KeyValue> temporary;
   Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
   uint64_t count = 0;
   const auto take = [&](const mvccpb::KeyValue& kv) {
@@ -95,7 +95,7 @@ Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wante
                       .create_revision = Revision(kv.create_revision()),
                       .mod_revision = Revision(kv.mod_revision()),
                       .version = static_cast<uint64_t>(kv.version()),
-                      .lease = client::LeaseId(kv.lease()),
+                      .lease = keel::LeaseId(kv.lease()),
                       .expires_at_ms = static_cast<uint64_t>(kv.expires_at_ms())});
     if (HasLeaseOrTtl(kv)) temporary[kv.key()] = before.back();
     if (found != wanted.end() && found->second == kv.value()) {
@@ -112,7 +112,7 @@ Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wante
                           WalkPrefix(context.calls(), range, add_total, take));
     plan.read_at = Revision(walked.revision);
   }
-  std::vector<client::KeyValue> after;
+  std::vector<keel::KeyValue> after;
   for (const auto& [key, value] : wanted) {
     after.push_back({.key = key, .value = value});
     if (const auto old = temporary.find(key); old != temporary.end()) {
@@ -120,40 +120,40 @@ Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wante
       after.back().expires_at_ms = old->second.expires_at_ms;
     }
   }
-  plan.changes = client::DiffKeys(std::move(before), std::move(after));
+  plan.changes = keel::DiffKeys(std::move(before), std::move(after));
   return plan;
 }
 
-client::WriteReport WritePlan(CommandContext& context, const ApplyPlan& plan) {
+keel::WriteReport WritePlan(CommandContext& context, const ApplyPlan& plan) {
   const bool is_dry = context.flags().Switch("dry-run");
-  const client::Kv kv(&context.calls().client(), {.note = context.calls().options().note});
-  client::WriteReport report = client::WriteAtOnce(
+  const keel::Kv kv = context.calls().client().WithNote(context.calls().options().note);
+  keel::WriteReport report = keel::WriteAtOnce(
       kv, plan.changes,
       {.read_at = plan.read_at, .only_checks = is_dry, .unchanged = plan.unchanged});
   if (is_dry && report.status.code() == Code::kPermissionDenied) {
     context.terminal().Note("you may not write these keys");
     return {};
   }
-  if (!client::IsTooLarge(report.status) || !context.flags().Switch("split")) return report;
+  if (!keel::IsTooLarge(report.status) || !context.flags().Switch("split")) return report;
   if (is_dry) {
     context.terminal().Note("the changes need several transactions");
     return {};
   }
   Progress progress(&context.terminal(),
                     {.what = "writing", .write = HumanCount, .total = plan.changes.size()});
-  return client::WriteChanges(kv, plan.changes, {.on_progress = [&](size_t finished) {
-                                progress.Update(finished);
-                                return !interrupt::StopRequested();
-                              }});
+  return keel::WriteChanges(kv, plan.changes, {.on_progress = [&](size_t finished) {
+                              progress.Update(finished);
+                              return !interrupt::StopRequested();
+                            }});
 }
 
-ExitCode FailApply(const CommandContext& context, const client::WriteReport& report) {
+ExitCode FailApply(const CommandContext& context, const keel::WriteReport& report) {
   const std::string words = DescribeFailure(report.status);
   std::string result = report.written.empty() ? "nothing was written"
                                               : "only " + std::to_string(report.written.size()) +
                                                     " changes were written";
   if (!report.unknown.empty()) result = "the last transaction may have been written";
-  if (client::IsTooLarge(report.status) && !context.flags().Switch("split")) {
+  if (keel::IsTooLarge(report.status) && !context.flags().Switch("split")) {
     return context.Fail(ExitCode::kError,
                         "the changes do not fit into one transaction (" + words + "); " + result +
                             ": use --split, if readers may see a part of them for a moment");
@@ -169,7 +169,7 @@ ExitCode FailApply(const CommandContext& context, const client::WriteReport& rep
 }
 
 std::string ApplyText(const CommandContext& context, const ApplyPlan& plan,
-                      const client::WriteReport& report) {
+                      const keel::WriteReport& report) {
   std::string text = DiffText(context.terminal(), plan.changes) + CountChanges(plan.changes);
   const std::vector<Revision>& revisions = report.revisions;
   if (revisions.size() == 1) text += " at revision " + std::to_string(revisions[0].value());
@@ -185,13 +185,13 @@ std::string ApplyText(const CommandContext& context, const ApplyPlan& plan,
 }
 
 // Returns the limits that keep the history of all keys under the prefix, if there are any.
-Result<std::optional<client::KeepRequest>> FindKeptPrefix(const client::History& history,
-                                                          const std::string& prefix) {
-  KEEL_ASSIGN_OR_RETURN(const std::vector<client::KeptPrefix> all, history.ListKept({}));
-  for (const client::KeptPrefix& kept : all) {
+Result<std::optional<keel::KeepRequest>> FindKeptPrefix(const keel::History& history,
+                                                        const std::string& prefix) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<keel::KeptPrefix> all, history.ListKept({}));
+  for (const keel::KeptPrefix& kept : all) {
     if (prefix.starts_with(kept.limits.prefix)) return std::optional(kept.limits);
   }
-  return std::optional<client::KeepRequest>();
+  return std::optional<keel::KeepRequest>();
 }
 
 // Follows --keep-history. Returns a hint if the prefix's history is not kept, and could be.
@@ -199,7 +199,7 @@ Result<std::string> KeepOrOfferHistory(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::string prefix = AsDirectory(flags.Text("prefix"));
   if (prefix.empty() || flags.Switch("dry-run")) return std::string();
-  const client::History history(&context.calls().client());
+  const keel::History history(context.calls().client());
   const auto kept = FindKeptPrefix(history, prefix);
   if (!flags.IsSet("keep-history")) {
     if (!kept.ok() || kept->has_value()) return std::string();
@@ -207,8 +207,8 @@ Result<std::string> KeepOrOfferHistory(CommandContext& context) {
            " ends at the next compaction. To keep it, add --keep-history 365d.";
   }
   KEEL_RETURN_IF_ERROR(kept.status());
-  client::KeepRequest limits = kept->value_or(client::KeepRequest{.prefix = prefix});
-  const client::Milliseconds age = ToMilliseconds(flags.DurationUs("keep-history"));
+  keel::KeepRequest limits = kept->value_or(keel::KeepRequest{.prefix = prefix});
+  const keel::Milliseconds age = ToMilliseconds(flags.DurationUs("keep-history"));
   if (std::exchange(limits.age, age) >= age) return std::string();
   if (limits.prefix != prefix) {
     return FailedPrecondition("the history is kept as a part of " + Quote(limits.prefix) +
@@ -234,7 +234,7 @@ ExitCode RunApply(CommandContext& context) {
                                               DescribeFailure(offer.status()) +
                                               "; nothing was written");
   }
-  const client::WriteReport report = WritePlan(context, *plan);
+  const keel::WriteReport report = WritePlan(context, *plan);
   if (!report.status.ok()) return FailApply(context, report);
   const auto json = [&] {
     JsonArray revisions;

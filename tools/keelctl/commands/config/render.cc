@@ -20,7 +20,7 @@ constexpr std::chrono::seconds kRenderRetryInterval(1);
 constexpr std::chrono::seconds kCheckRetryIntervalMax(30);
 
 // Several commands may share a cache directory, so the name of the file depends on the plan.
-client::CacheFile::Options RenderCacheOf(const RenderPlan& plan, const FlagValues& flags) {
+keel::CacheFile::Options RenderCacheOf(const RenderPlan& plan, const FlagValues& flags) {
   std::vector<std::string> parts = plan.variable_prefixes;
   parts.push_back(plan.prefix);
   for (const RenderTarget& target : plan.targets)
@@ -42,14 +42,14 @@ class Renderer {
         cache_(RenderCacheOf(plan_, context->flags())),
         cached_(cache_.Read()),
         may_use_cache_(cached_.has_value()) {
-    if (cached_.has_value()) good_ = client::GoodVersions::FromCache(*cached_);
+    if (cached_.has_value()) good_ = keel::GoodVersions::FromCache(*cached_);
     if (!plan_.prefix.empty()) releases_.emplace(client_, plan_.prefix, plan_.instance);
   }
 
   ExitCode Run() {
     std::chrono::seconds check_delay = kRenderRetryInterval;
     for (bool is_first = true;; is_first = false) {
-      client::Snapshot snapshot(client_, &waiter_, {.timeout = ReadTimeout()});
+      keel::Snapshot snapshot(client_->WithTimeout(ReadTimeout()), &waiter_);
       const Round round = RenderFromCluster(&snapshot);
       const bool has_used_cache = MayUseCache(round) && RenderFromCache(round.result.status);
       if (round.has_failed_check) StartWithExistingFiles();
@@ -67,7 +67,7 @@ class Renderer {
       Report();
       if (is_once_) return installer_.AwaitExit();
       // A check may also fail for a reason that passes, such as a name that does not resolve.
-      client::Milliseconds delay = round.has_failed_check ? check_delay : client::kRereadInterval;
+      keel::Milliseconds delay = round.has_failed_check ? check_delay : keel::kRereadInterval;
       if (!has_judged) delay = kRenderRetryInterval;
       check_delay = round.has_failed_check ? std::min(2 * check_delay, kCheckRetryIntervalMax)
                                            : kRenderRetryInterval;
@@ -93,20 +93,20 @@ class Renderer {
   struct Round {
     Attempt result;
     // The first version that was refused.
-    std::optional<client::Rejection> rejected;
+    std::optional<keel::Rejection> rejected;
     bool has_failed_check = false;
   };
 
   // If there is a cache, the start does not wait long for the cluster.
-  [[nodiscard]] client::Milliseconds ReadTimeout() const {
-    const client::Milliseconds usual = client::Kv(client_).view().timeout;
+  [[nodiscard]] keel::Milliseconds ReadTimeout() const {
+    const keel::Milliseconds usual = client_->view().timeout;
     const bool has_cache = may_use_cache_ && !running_.has_value();
-    return has_cache || usual.count() == 0 ? client::kStartTimeout : usual;
+    return has_cache || usual.count() == 0 ? keel::kStartTimeout : usual;
   }
 
-  Round RenderFromCluster(client::Snapshot* snapshot) {
+  Round RenderFromCluster(keel::Snapshot* snapshot) {
     // Without --prefix there is one version, which has no keys.
-    Result<std::vector<client::Offer>> offers = std::vector<client::Offer>(1);
+    Result<std::vector<keel::Offer>> offers = std::vector<keel::Offer>(1);
     if (releases_.has_value()) offers = releases_->ReadOffers(snapshot);
     if (!offers.ok()) return {.result = {Outcome::kNotRead, offers.status()}};
     good_.DropCandidateUnlessIn(*offers);
@@ -115,7 +115,7 @@ class Renderer {
       good_.Accept(offers->back());
     SaveCache();
     Round round;
-    for (const client::Offer& offer : *offers) {
+    for (const keel::Offer& offer : *offers) {
       round.result = releases_.has_value() && offer.values.empty()
                          ? Attempt{Outcome::kRejected, releases_->NoKeys()}
                          : Try(offer, snapshot);
@@ -134,18 +134,17 @@ class Renderer {
 
   // Renders the last good version again, because services and other keys must still reach the
   // files. A candidate that is no longer on offer stays only if the promoted version cannot return.
-  void FallBack(const std::vector<client::Offer>& offers, client::Snapshot* snapshot,
-                Round* round) {
-    const auto is_offered = [&](const client::Offer& version) {
-      return std::ranges::count(offers, version.version, &client::Offer::version) != 0;
+  void FallBack(const std::vector<keel::Offer>& offers, keel::Snapshot* snapshot, Round* round) {
+    const auto is_offered = [&](const keel::Offer& version) {
+      return std::ranges::count(offers, version.version, &keel::Offer::version) != 0;
     };
     if (is_offered(*running_)) return;
-    std::vector<client::Offer> versions = {*running_};
+    std::vector<keel::Offer> versions = {*running_};
     if (good_.promoted && good_.promoted->version != running_->version &&
         !is_offered(*good_.promoted)) {
       versions.insert(versions.begin(), *good_.promoted);
     }
-    for (const client::Offer& version : versions) {
+    for (const keel::Offer& version : versions) {
       const Attempt attempt = Try(version, snapshot);
       if (attempt.status.code() == Code::kAborted) round->has_failed_check = true;
       if (attempt.outcome == Outcome::kRejected) continue;
@@ -159,14 +158,14 @@ class Renderer {
     if (!may_use_cache_ || running_.has_value() || interrupt::StopRequested()) return false;
     return round.result.outcome == Outcome::kRejected ||
            (round.result.outcome == Outcome::kNotRead &&
-            !client::IsLastingFailure(round.result.status));
+            !keel::IsLastingFailure(round.result.status));
   }
 
   bool RenderFromCache(const Status& cause) {
     context_.terminal().Note("starting from the cache: " + std::string(cause.message()));
     may_use_cache_ = false;
     Status status = NotFound("it has only a candidate that is no longer on offer");
-    for (const client::Offer& version : good_.InOrder()) {
+    for (const keel::Offer& version : good_.InOrder()) {
       // The newest lists are better, unless they have an instance that the check refuses.
       for (const bool uses_cached_lists : {false, true}) {
         status = Try(version, nullptr, uses_cached_lists).status;
@@ -189,7 +188,7 @@ class Renderer {
   }
 
   // Renders and installs one version. Without a snapshot, all other data comes from the cache.
-  Attempt Try(client::Offer config, client::Snapshot* snapshot, bool uses_cached_lists = false) {
+  Attempt Try(keel::Offer config, keel::Snapshot* snapshot, bool uses_cached_lists = false) {
     const bool is_live = snapshot != nullptr;
     const bool from_cache = config.from_cache || !is_live;
     RenderInputs inputs({.prefix = plan_.prefix,
@@ -197,7 +196,7 @@ class Renderer {
                          .snapshot = snapshot,
                          .cached = is_live ? nullptr : &*cached_,
                          .services = &services_,
-                         .service_timeout = is_live ? ReadTimeout() : client::Milliseconds(0),
+                         .service_timeout = is_live ? ReadTimeout() : keel::Milliseconds(0),
                          .needs_fresh_lists = is_live && (!running_.has_value() || from_cache_),
                          .uses_cached_lists = uses_cached_lists});
     const Result<RenderOutput> output = RenderAll(plan_, &inputs);
@@ -237,7 +236,7 @@ class Renderer {
     }
     const Status& status = round.result.status;
     // The messages of one outage differ from attempt to attempt.
-    const bool is_outage = client::ErrorKindOf(status) == client::ErrorKind::kUnavailable;
+    const bool is_outage = keel::ErrorKindOf(status) == keel::ErrorKind::kUnavailable;
     const std::string problem = is_outage ? "outage" : std::string(status.message());
     const bool is_said = has_used_cache || (is_new_rejection && round.rejected->reason == problem);
     if (std::exchange(last_problem_, problem) != problem && !status.ok() && !is_said) {
@@ -269,37 +268,37 @@ class Renderer {
 
   // Waits until keelctl must end, or it is time to render again: at `due`, or after a change if
   // there is a snapshot.
-  void AwaitChange(client::Snapshot* snapshot, Clock::time_point due) {
+  void AwaitChange(keel::Snapshot* snapshot, Clock::time_point due) {
     while (Clock::now() < due && !interrupt::StopRequested() && !installer_.PollExit()) {
       const Clock::time_point next = std::min(due, Clock::now() + kRenderPollInterval);
       if (snapshot == nullptr) {
         interrupt::SleepUntil(next);
       } else if (services_.TakeChange() || snapshot->WaitForChange(next)) {
         due = Clock::now() + ToMilliseconds(context_.flags().DurationUs("wait"));
-        if (snapshot->has_lost_watch()) due += client::kPauseAfterFailure;
+        if (snapshot->has_lost_watch()) due += keel::kPauseAfterFailure;
         snapshot = nullptr;
       }
     }
   }
 
   CommandContext& context_;
-  const client::Client* const client_;
+  const keel::Client* const client_;
   const RenderPlan plan_;
   const bool is_once_;
   Installer installer_;
-  client::Waiter waiter_;
+  keel::Waiter waiter_;
   ServiceLists services_;
-  std::optional<client::ReleaseClient> releases_;  // with --prefix
-  client::CacheFile cache_;
+  std::optional<keel::ReleaseClient> releases_;  // with --prefix
+  keel::CacheFile cache_;
   // The other keys and the lists with which the files have last passed, at first from the cache.
-  std::optional<client::CacheFile::Entries> cached_;
+  std::optional<keel::CacheFile::Entries> cached_;
   bool may_use_cache_;
   bool has_tried_existing_files_ = false;
-  client::GoodVersions good_;
+  keel::GoodVersions good_;
   // The version in the files, once there is one.
-  std::optional<client::Offer> running_;
+  std::optional<keel::Offer> running_;
   bool from_cache_ = false;
-  std::optional<client::Rejection> rejected_;
+  std::optional<keel::Rejection> rejected_;
   std::string last_problem_;
   std::set<std::string> warnings_;  // of the last output
 };

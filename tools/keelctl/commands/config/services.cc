@@ -17,16 +17,16 @@
 namespace keel::ctl {
 namespace {
 
-using InstancesByAddress = std::map<std::string, client::ServiceInstance>;
+using InstancesByAddress = std::map<std::string, keel::ServiceInstance>;
 using ServicesByName = std::map<std::string, InstancesByAddress>;
 
 // Reads the same instances as a resolver does.
 Result<ServicesByName> ReadServices(Calls& calls, const std::string& prefix) {
   ServicesByName services;
   const auto take = [&](const mvccpb::KeyValue& kv) {
-    const std::string rest = kv.key().substr(std::string_view(client::kServicesPrefix).size());
+    const std::string rest = kv.key().substr(std::string_view(keel::kServicesPrefix).size());
     const size_t slash = rest.find('/');
-    const auto instance = client::ServiceInstance::Parse(kv.value());
+    const auto instance = keel::ServiceInstance::Parse(kv.value());
     if (instance.has_value() && slash != std::string::npos && slash != 0) {
       services[rest.substr(0, slash)].emplace(instance->address, *instance);
     }
@@ -73,7 +73,7 @@ Printed PrintServiceInstances(const Style& style, const InstancesByAddress& inst
                       [&] { return json.End() + "\n"; }});
 }
 
-Result<client::ServiceInstance> ReadInstanceToRegister(const CommandContext& context) {
+Result<keel::ServiceInstance> ReadInstanceToRegister(const CommandContext& context) {
   if (context.words().size() != 2) {
     return InvalidArgument(
         "services register needs a name and an address, such as: orders 10.0.0.7:8080");
@@ -85,12 +85,12 @@ Result<client::ServiceInstance> ReadInstanceToRegister(const CommandContext& con
         ": want the HOST:PORT at which callers reach the instance, such as 10.0.0.7:8080");
   }
   const int64_t weight = context.flags().Integer("weight");
-  if (weight < 0 || weight > client::ServiceInstance::kWeightMax) {
+  if (weight < 0 || weight > keel::ServiceInstance::kWeightMax) {
     return InvalidArgument("invalid --weight " + std::to_string(weight) + ": want 0 to 10000");
   }
-  client::ServiceInstance instance{.address = address, .weight = static_cast<int>(weight)};
+  keel::ServiceInstance instance{.address = address, .weight = static_cast<int>(weight)};
   for (const std::string& label : context.flags().All("label")) {
-    KEEL_RETURN_IF_ERROR(client::AddLabels(label, &instance.labels));
+    KEEL_RETURN_IF_ERROR(keel::AddLabels(label, &instance.labels));
   }
   return instance;
 }
@@ -100,9 +100,9 @@ ExitCode RunServices(CommandContext& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "services takes at most one name; try: keelctl services --help");
   }
-  std::string prefix = client::kServicesPrefix;
+  std::string prefix = keel::kServicesPrefix;
   if (!context.words().empty()) {
-    const Status status = client::CheckServiceName(context.words()[0]);
+    const Status status = keel::CheckServiceName(context.words()[0]);
     if (!status.ok()) return context.Fail(ExitCode::kBadArguments, status.message());
     prefix += context.words()[0] + "/";
   }
@@ -116,15 +116,15 @@ ExitCode RunServices(CommandContext& context) {
 
 ExitCode RunServicesRegister(CommandContext& context) {
   constexpr std::chrono::milliseconds kRegistrationPollInterval(50);
-  const Result<client::ServiceInstance> instance = ReadInstanceToRegister(context);
+  const Result<keel::ServiceInstance> instance = ReadInstanceToRegister(context);
   if (!instance.ok()) return context.Fail(ExitCode::kBadArguments, instance.status().message());
   const std::string& name = context.words()[0];
-  const client::Client* const keel = &context.calls().client();
-  const Result<client::Registration> registration = [&] {
+  const keel::Client* const keel = &context.calls().client();
+  const Result<keel::Registration> registration = [&] {
     const interrupt::BlockedSignals blocked_in_new_thread;
-    return client::Registration::Register(keel, name, *instance);
+    return keel::Registration::Register(*keel, name, *instance);
   }();
-  if (client::ErrorKindOf(registration.status()) == client::ErrorKind::kInvalidArgument) {
+  if (keel::ErrorKindOf(registration.status()) == keel::ErrorKind::kInvalidArgument) {
     return context.Fail(ExitCode::kBadArguments, registration.status().message());
   }
   if (!registration.ok()) return context.Fail(registration.status());

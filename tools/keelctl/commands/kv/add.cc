@@ -18,7 +18,7 @@ ExitCode RunAdd(CommandContext& context) {
   api::TxnRequest request;
   *request.add_success()->mutable_request_add() = *add;
   const auto reply = SendTxn(context.calls(), request);
-  if (client::IsOutcomeUnknown(reply.status())) {
+  if (keel::IsOutcomeUnknown(reply.status())) {
     return context.Fail(ExitCode::kError,
                         DescribeFailure(reply.status()) +
                             "; the number may have been added, so check before you repeat this");

@@ -11,14 +11,14 @@ namespace keel::ctl {
 namespace {
 
 ExitCode ShowDiff(CommandContext& context, HistoryAccess& access) {
-  Result<client::DiffRequest> request = BoundsOf(context);
+  Result<keel::DiffRequest> request = BoundsOf(context);
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
-  request->range = client::KeyRange::Prefix(context.words().front());
-  Result<client::DiffResult> diff = access.history().Diff(*request);
+  request->range = keel::KeyRange::Prefix(context.words().front());
+  Result<keel::DiffResult> diff = access.history().Diff(*request);
   access.EndProgress();
   if (!diff.ok()) return access.Fail(diff.status(), request->range);
   OwnKeyFilter filter(context.words().front());
-  std::erase_if(diff->changes, [&](const client::Change& one) { return filter.Hides(one.key); });
+  std::erase_if(diff->changes, [&](const keel::Change& one) { return filter.Hides(one.key); });
   filter.NoteIfHidden(context.terminal());
   const auto simple = [&] {
     return DiffText(context.terminal(), diff->changes) + (diff->changes.empty() ? "" : "\n") +

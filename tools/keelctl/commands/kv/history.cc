@@ -22,28 +22,27 @@ namespace keel::ctl {
 namespace {
 
 // A word names one key if that key exists or has changes, and otherwise a prefix.
-Result<client::KeyRange> KeyOrPrefix(const CommandContext& context, const HistoryAccess& access) {
+Result<keel::KeyRange> KeyOrPrefix(const CommandContext& context, const HistoryAccess& access) {
   const std::string& word = context.words().front();
-  const auto prefix = client::KeyRange::Prefix(word);
+  const auto prefix = keel::KeyRange::Prefix(word);
   if (context.flags().Switch("prefix") || word.empty() || word.ends_with('/')) return prefix;
-  const auto key = client::KeyRange::One(word);
-  const client::History& history = access.history();
-  KEEL_ASSIGN_OR_RETURN(const client::HistoryPage page,
+  const auto key = keel::KeyRange::One(word);
+  const keel::History& history = access.history();
+  KEEL_ASSIGN_OR_RETURN(const keel::HistoryPage page,
                         history.ListChanges({.range = key, .keys_only = true, .page_size = 1}));
   if (!page.entries.empty()) return key;
   // The user may be allowed to read only the key.
-  const auto first =
-      client::Kv(&access.client()).Get({.range = prefix, .limit = 1, .keys_only = true});
+  const auto first = access.client().Get(prefix, {.limit = 1, .keys_only = true});
   if (first.status().code() == Code::kPermissionDenied) return key;
   KEEL_RETURN_IF_ERROR(first.status());
   return !first->kvs.empty() && first->kvs.front().key == word ? key : prefix;
 }
 
-Result<client::HistoryRequest> HistoryRequestOf(const CommandContext& context,
-                                                const HistoryAccess& access,
-                                                const client::DiffRequest& bounds) {
+Result<keel::HistoryRequest> HistoryRequestOf(const CommandContext& context,
+                                              const HistoryAccess& access,
+                                              const keel::DiffRequest& bounds) {
   const FlagValues& flags = context.flags();
-  client::HistoryRequest request{.keys_only = flags.Switch("keys-only")};
+  keel::HistoryRequest request{.keys_only = flags.Switch("keys-only")};
   KEEL_ASSIGN_OR_RETURN(request.range, KeyOrPrefix(context, access));
   // Hidden changes do not count for the limit, and would fill many small pages.
   if (flags.Integer("limit") > 0 && !request.range.Contains(kOwnKeysPrefix))
@@ -59,7 +58,7 @@ Result<client::HistoryRequest> HistoryRequestOf(const CommandContext& context,
   return request;
 }
 
-JsonObject AddOrigin(const client::Origin& origin, JsonObject json) {
+JsonObject AddOrigin(const keel::Origin& origin, JsonObject json) {
   json.Unsigned("revision", origin.revision.value());
   if (origin.time_ms != 0) json.Text("time", FormatTimestamp(origin.time_ms));
   if (!origin.user.empty()) json.Text("user", origin.user);
@@ -67,7 +66,7 @@ JsonObject AddOrigin(const client::Origin& origin, JsonObject json) {
   return json;
 }
 
-std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entry, Revision last,
+std::string EntryText(const Terminal& terminal, const keel::HistoryEntry& entry, Revision last,
                       bool keys_only) {
   std::string text;
   if (entry.origin.revision != last) {
@@ -77,10 +76,10 @@ std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entr
   return text + (keys_only ? KeyLine(terminal, entry.change) : DiffText(terminal, entry.change));
 }
 
-std::string HintAtOlderChanges(const HistoryAccess& access, const client::KeyRange& range) {
+std::string HintAtOlderChanges(const HistoryAccess& access, const keel::KeyRange& range) {
   std::vector<std::string> inner;
   for (const auto& [limits, start] :
-       access.history().ListKept({}).value_or(std::vector<client::KeptPrefix>())) {
+       access.history().ListKept({}).value_or(std::vector<keel::KeptPrefix>())) {
     if (range.Contains(limits.prefix) && range.begin != limits.prefix)
       inner.push_back(Quote(limits.prefix));
   }
@@ -89,30 +88,29 @@ std::string HintAtOlderChanges(const HistoryAccess& access, const client::KeyRan
 }
 
 ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
-  const Result<client::DiffRequest> bounds = BoundsOf(context);
+  const Result<keel::DiffRequest> bounds = BoundsOf(context);
   if (!bounds.ok()) return context.Fail(ExitCode::kBadFeature, bounds.status().message());
-  const Result<client::HistoryRequest> request = HistoryRequestOf(context, access, *bounds);
+  const Result<keel::HistoryRequest> request = HistoryRequestOf(context, access, *bounds);
   if (!request.ok())
-    return access.Fail(request.status(), client::KeyRange::Prefix(context.words().front()));
+    return access.Fail(request.status(), keel::KeyRange::Prefix(context.words().front()));
   const bool is_json = context.style().format == Format::kJson;
   const int64_t limit = context.flags().Integer("limit");
   int64_t count = 0;
   Revision last;
   JsonArray changes;
   OwnKeyFilter filter(context.words().front());
-  const auto start =
-      access.history().VisitChanges(*request, [&](const client::HistoryEntry& entry) {
-        if (filter.Hides(entry.change.key)) return true;
-        if (is_json) {
-          changes.Add(AddOrigin(entry.origin, ChangeJson(entry.change)).End());
-        } else {
-          access.EndProgress();
-          context.Out(EntryText(context.terminal(), entry, last, request->keys_only));
-        }
-        last = entry.origin.revision;
-        // A reader such as `head` may have closed the pipe.
-        return ++count != limit && std::ferror(stdout) == 0;
-      });
+  const auto start = access.history().VisitChanges(*request, [&](const keel::HistoryEntry& entry) {
+    if (filter.Hides(entry.change.key)) return true;
+    if (is_json) {
+      changes.Add(AddOrigin(entry.origin, ChangeJson(entry.change)).End());
+    } else {
+      access.EndProgress();
+      context.Out(EntryText(context.terminal(), entry, last, request->keys_only));
+    }
+    last = entry.origin.revision;
+    // A reader such as `head` may have closed the pipe.
+    return ++count != limit && std::ferror(stdout) == 0;
+  });
   access.EndProgress();
   if (!start.ok()) return access.Fail(start.status(), request->range);
   filter.NoteIfHidden(context.terminal());
@@ -133,7 +131,7 @@ ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
   return ExitCode::kSuccess;
 }
 
-std::string DescribeLimits(const client::KeepRequest& limits) {
+std::string DescribeLimits(const keel::KeepRequest& limits) {
   constexpr int64_t kDayMs = 86'400'000;
   const int64_t age_ms = limits.age.count();
   std::vector<std::string> parts;
@@ -146,7 +144,7 @@ std::string DescribeLimits(const client::KeepRequest& limits) {
   return Join(parts, ", and at least ");
 }
 
-ExitCode PrintKept(CommandContext& context, const std::vector<client::KeptPrefix>& all) {
+ExitCode PrintKept(CommandContext& context, const std::vector<keel::KeptPrefix>& all) {
   Table table{.heading = {"PREFIX", "KEPT", "BEGINS AFTER"}};
   JsonArray json;
   for (const auto& [limits, start] : all) {
@@ -163,8 +161,8 @@ ExitCode PrintKept(CommandContext& context, const std::vector<client::KeptPrefix
 }
 
 // Lower limits delete history at once, so the user must agree to them.
-ExitCode CheckNewLimits(const CommandContext& context, const client::KeepRequest& wanted,
-                        const std::vector<client::KeptPrefix>& all) {
+ExitCode CheckNewLimits(const CommandContext& context, const keel::KeepRequest& wanted,
+                        const std::vector<keel::KeptPrefix>& all) {
   for (const auto& [limits, start] : all) {
     if (limits.prefix == wanted.prefix) {
       const bool is_lower = wanted.age < limits.age || wanted.versions < limits.versions;
@@ -196,13 +194,13 @@ ExitCode RunHistoryKeep(CommandContext& context) {
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
   const auto client = MakeClientWithSession(context.calls().options());
-  const client::History history(client.get());
-  Result<std::vector<client::KeptPrefix>> all = history.ListKept({});
+  const keel::History history(*client);
+  Result<std::vector<keel::KeptPrefix>> all = history.ListKept({});
   if (!all.ok()) return context.Fail(all.status());
   if (lists) return PrintKept(context, *all);
-  const client::KeepRequest wanted{.prefix = words[0],
-                                   .age = ToMilliseconds(flags.DurationUs("for")),
-                                   .versions = static_cast<uint64_t>(flags.Integer("versions"))};
+  const keel::KeepRequest wanted{.prefix = words[0],
+                                 .age = ToMilliseconds(flags.DurationUs("for")),
+                                 .versions = static_cast<uint64_t>(flags.Integer("versions"))};
   if (const ExitCode code = CheckNewLimits(context, wanted, *all); code != ExitCode::kSuccess)
     return code;
   if (const Status kept = history.Keep(wanted).status(); !kept.ok()) return context.Fail(kept);

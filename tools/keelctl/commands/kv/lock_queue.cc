@@ -8,14 +8,14 @@
 
 namespace keel::ctl {
 
-Result<client::Lease> KeepLease(CommandContext& context, int64_t ttl_seconds) {
+Result<keel::Lease> KeepLease(CommandContext& context, int64_t ttl_seconds) {
   pb::LeaseGrantRequest request;
   request.set_ttl(ttl_seconds);
   const auto granted = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);
   if (!granted.ok()) return granted.status();
-  return client::Lease::Keep(&context.calls().client(),
-                             client::LeaseId(static_cast<uint64_t>(granted->id())),
-                             {.ttl = client::Seconds(granted->ttl()), .revokes = true});
+  return keel::Lease::Keep(context.calls().client(),
+                           keel::LeaseId(static_cast<uint64_t>(granted->id())),
+                           {.ttl = keel::Seconds(granted->ttl()), .revokes = true});
 }
 
 Result<pb::RangeResponse> ReadQueue(CommandContext& context, const std::string& queue,
@@ -32,9 +32,9 @@ Result<pb::RangeResponse> ReadQueue(CommandContext& context, const std::string& 
 Result<std::string> ChooseQueue(CommandContext& context) {
   const std::string& name = context.words()[0];
   if (context.flags().IsSet("library-layout")) {
-    return client::QueueName(name, !context.flags().Switch("library-layout"));
+    return keel::QueueName(name, !context.flags().Switch("library-layout"));
   }
-  const auto other = ReadQueue(context, client::QueueName(name, /*etcd_locks=*/false), 1);
+  const auto other = ReadQueue(context, keel::QueueName(name, /*etcd_locks=*/false), 1);
   if (other.status().code() == Code::kPermissionDenied) return name;
   if (!other.ok()) return other.status();
   if (other->kvs().empty()) return name;
@@ -62,7 +62,7 @@ ExitCode FailInQueue(CommandContext& context, const Status& status, const std::s
       !words.starts_with("etcdserver: permission denied")) {
     return context.Fail(status);
   }
-  return context.Fail(client::ExplainQueueDenial(PermissionDenied(words), queue));
+  return context.Fail(keel::ExplainQueueDenial(PermissionDenied(words), queue));
 }
 
 bool ShowKey(CommandContext& context, const std::string& key, std::string_view lost,

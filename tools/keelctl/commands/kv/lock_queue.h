@@ -30,22 +30,21 @@ void WarnOfKeyWithoutLease(CommandContext& context, const std::string& queue);
 ExitCode FailInQueue(CommandContext& context, const Status& status, const std::string& queue);
 
 // Grants a lease that is renewed until the object is destroyed, which revokes it.
-[[nodiscard]] Result<client::Lease> KeepLease(CommandContext& context, int64_t ttl_seconds);
-[[nodiscard]] inline int64_t IdOf(const client::Lease& lease) {
+[[nodiscard]] Result<keel::Lease> KeepLease(CommandContext& context, int64_t ttl_seconds);
+[[nodiscard]] inline int64_t IdOf(const keel::Lease& lease) {
   return static_cast<int64_t>(lease.id().value());
 }
 
 // Knows whether this process still has the lock or the election that a reply has granted.
 class QueueHolder {
  public:
-  QueueHolder(CommandContext& context, const client::Lease& lease, const std::string& key,
+  QueueHolder(CommandContext& context, const keel::Lease& lease, const std::string& key,
               const pb::ResponseHeader& granted)
       : lease_(lease),
         key_(key),
-        monitor_(std::make_shared<client::LossMonitor>(&context.calls().client(),
-                                                       client::ViewOptions(), nullptr)) {
+        monitor_(std::make_shared<keel::LossMonitor>(context.calls().client())) {
     monitor_->Start(key, Revision(static_cast<uint64_t>(granted.revision())),
-                    client::HomeCluster(granted.cluster_id()));
+                    keel::HomeCluster(granted.cluster_id()));
   }
   QueueHolder(const QueueHolder&) = delete;
   QueueHolder& operator=(const QueueHolder&) = delete;
@@ -59,9 +58,9 @@ class QueueHolder {
   }
 
  private:
-  const client::Lease& lease_;
+  const keel::Lease& lease_;
   const std::string key_;
-  const std::shared_ptr<client::LossMonitor> monitor_;
+  const std::shared_ptr<keel::LossMonitor> monitor_;
 };
 
 // Prints the key. If it no longer exists, prints an error, sets *code and returns false.

@@ -40,13 +40,13 @@ Status CountWatchedWrites(CommandContext& context, const std::string& prefix, Ow
                           PrefixTree* tree) {
   const std::chrono::microseconds duration(context.flags().DurationUs("watch-for"));
   if (duration.count() == 0) return {};
-  client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
+  keel::Watcher watcher(context.calls().client(), {.range = keel::KeyRange::Prefix(prefix)});
   const auto end = std::chrono::steady_clock::now() + duration;
   while (std::chrono::steady_clock::now() < end) {
     if (interrupt::StopRequested()) return Cancelled("interrupted");
     KEEL_ASSIGN_OR_RETURN(const auto batch, watcher.NextFor(std::chrono::milliseconds(50)));
     if (!batch.has_value()) continue;
-    for (const client::Event& event : batch->events) {
+    for (const keel::Event& event : batch->events) {
       if (filter->Hides(event.kv.key)) continue;
       tree->Add(std::string_view(event.kv.key).substr(prefix.size()), {.writes = 1});
     }

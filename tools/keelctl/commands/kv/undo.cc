@@ -18,7 +18,7 @@
 namespace keel::ctl {
 namespace {
 
-using client::UndoPlan;
+using keel::UndoPlan;
 
 // A longer preview would push its summary off the screen.
 constexpr size_t kPreviewChangesMax = 10;
@@ -46,12 +46,12 @@ std::string KeyCount(size_t count) {
   return std::to_string(count) + (count == 1 ? " key" : " keys");
 }
 
-Result<client::UndoRequest> UndoRequestOf(const CommandContext& context) {
+Result<keel::UndoRequest> UndoRequestOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::string& word = context.words().empty() ? flags.Text("prefix") : context.words()[0];
   const bool is_prefix = context.words().empty() || word.ends_with('/');
-  client::UndoRequest request{
-      .range = is_prefix ? client::KeyRange::Prefix(word) : client::KeyRange::One(word),
+  keel::UndoRequest request{
+      .range = is_prefix ? keel::KeyRange::Prefix(word) : keel::KeyRange::One(word),
       .force = flags.Switch("force"),
       .with_leases = flags.Switch("leases")};
   if (flags.IsSet("revision")) {
@@ -66,7 +66,7 @@ Result<client::UndoRequest> UndoRequestOf(const CommandContext& context) {
   return request;
 }
 
-std::string LeftAloneLine(const Terminal& terminal, const client::Change& change,
+std::string LeftAloneLine(const Terminal& terminal, const keel::Change& change,
                           std::string_view reason) {
   return terminal.Paint(Colour::kYellow, "! ") + Printable(change.key) +
          " is left alone: " + Printable(reason) + "\n";
@@ -77,7 +77,7 @@ std::string PreviewText(const Terminal& terminal, const UndoPlan& plan, bool sho
   std::string text;
   size_t newer = 0;
   size_t shown = 0;
-  for (const client::Change& change : plan.changes) {
+  for (const keel::Change& change : plan.changes) {
     const auto last = plan.last_changes.find(change.key);
     const bool has_origin = last != plan.last_changes.end();
     const bool is_newer = has_origin && last->second.revision > plan.until;
@@ -104,7 +104,7 @@ std::string PreviewText(const Terminal& terminal, const UndoPlan& plan, bool sho
 std::string PrefixWarning(const std::string& prefix, const UndoPlan& plan) {
   if (prefix.empty() || prefix.ends_with('/')) return "";
   const std::string directory = prefix + "/";
-  const auto is_outside = [&](const client::Change& change) {
+  const auto is_outside = [&](const keel::Change& change) {
     return !change.key.starts_with(directory);
   };
   const auto outside = static_cast<size_t>(std::ranges::count_if(plan.changes, is_outside));
@@ -117,30 +117,28 @@ std::string PrefixWarning(const std::string& prefix, const UndoPlan& plan) {
 
 // A moment that lies further back than the user thinks makes the undo a delete.
 std::string DeletionWarning(const UndoPlan& plan) {
-  const auto restores = [](const client::Change& change) { return change.after.has_value(); };
+  const auto restores = [](const keel::Change& change) { return change.after.has_value(); };
   if (plan.changes.empty() || std::ranges::any_of(plan.changes, restores)) return "";
   return "Warning: this undo only deletes, because these keys did not exist at that moment.";
 }
 
 // Returns the writes of a forced undo that have replaced another version than the preview showed.
-std::vector<client::Change> FindOverwritten(const UndoPlan& plan,
-                                            const client::WriteReport& report) {
-  std::vector<client::Change> overwritten;
-  for (const client::Change& change : report.written) {
-    const auto planned =
-        std::ranges::lower_bound(plan.changes, change.key, {}, &client::Change::key);
+std::vector<keel::Change> FindOverwritten(const UndoPlan& plan, const keel::WriteReport& report) {
+  std::vector<keel::Change> overwritten;
+  for (const keel::Change& change : report.written) {
+    const auto planned = std::ranges::lower_bound(plan.changes, change.key, {}, &keel::Change::key);
     if (planned->before != change.before) overwritten.push_back(change);
   }
   return overwritten;
 }
 
 std::string ReportText(const Terminal& terminal, const UndoPlan& plan,
-                       const client::WriteReport& report) {
+                       const keel::WriteReport& report) {
   std::string text;
-  for (const client::Change& change : FindOverwritten(plan, report)) {
+  for (const keel::Change& change : FindOverwritten(plan, report)) {
     text += DiffText(terminal, change, "changed after the preview, and overwritten");
   }
-  for (const client::Change& change : report.conflicts)
+  for (const keel::Change& change : report.conflicts)
     text += LeftAloneLine(terminal, change, "it was changed after the preview");
   for (const auto& [change, reason] : report.refused)
     text += LeftAloneLine(terminal, change, reason.message());
@@ -152,7 +150,7 @@ std::string ReportText(const Terminal& terminal, const UndoPlan& plan,
          std::to_string(report.revisions.front().value()) + " to " + last + ".\n";
 }
 
-std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
+std::string UndoJson(const UndoPlan& plan, const keel::WriteReport& report) {
   JsonArray skipped;
   for (const UndoPlan::Skipped& one : plan.skipped) {
     skipped.Add(ChangeJson(one.change).Text("reason", WordsFor(one).json).End());
@@ -177,14 +175,12 @@ std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
 }
 
 // Returns an error if the argument names no key, but was probably meant as a prefix.
-Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
-                  const Result<UndoPlan>& plan) {
+Status CheckIsKey(const keel::Kv& kv, const keel::KeyRange& range, const Result<UndoPlan>& plan) {
   const bool has_changes = plan.ok() && (!plan->changes.empty() || !plan->skipped.empty());
   const bool has_failed = !plan.ok() && plan.status().code() != Code::kOutOfRange;
   if (!range.IsOne() || has_changes || has_failed) return {};
   const std::string& word = range.begin;
-  const auto first =
-      kv.Get({.range = client::KeyRange::Prefix(word), .limit = 1, .keys_only = true});
+  const auto first = kv.Get(keel::KeyRange::Prefix(word), {.limit = 1, .keys_only = true});
   if (!first.ok() || first->kvs.empty() || first->kvs.front().key == word) return {};
   return InvalidArgument("there is no key " + Quote(word) + ", but " +
                          Quote(first->kvs.front().key) +
@@ -199,7 +195,7 @@ std::string FlagsToRepeat(const CommandContext& context, const UndoPlan& plan) {
 }
 
 ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
-                        const client::WriteReport& report) {
+                        const keel::WriteReport& report) {
   if (report.status.ok()) {
     if (!report.refused.empty()) {
       return context.Fail(ExitCode::kError,
@@ -225,12 +221,11 @@ ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
 }
 
 ExitCode Undo(CommandContext& context, HistoryAccess& access) {
-  const Result<client::UndoRequest> request = UndoRequestOf(context);
+  const Result<keel::UndoRequest> request = UndoRequestOf(context);
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   const Result<UndoPlan> plan = access.history().PlanUndo(*request);
   access.EndProgress();
-  if (const Status named = CheckIsKey(client::Kv(&access.client()), request->range, plan);
-      !named.ok()) {
+  if (const Status named = CheckIsKey(access.client(), request->range, plan); !named.ok()) {
     return context.Fail(ExitCode::kBadArguments, named.message());
   }
   if (!plan.ok()) return access.Fail(plan.status(), request->range);
@@ -251,7 +246,7 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
       answer != ExitCode::kSuccess) {
     return answer;
   }
-  client::WriteReport report;
+  keel::WriteReport report;
   if (writes) {
     Progress progress(&terminal,
                       {.what = "restored", .write = HumanCount, .total = plan->changes.size()});

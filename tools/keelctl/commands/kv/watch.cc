@@ -19,7 +19,7 @@ namespace keel::ctl {
 namespace {
 
 struct WatchCommand {
-  client::WatchRequest request;
+  keel::WatchRequest request;
   std::vector<std::string> program;  // runs for each event; may be empty
 };
 
@@ -56,7 +56,7 @@ Result<WatchCommand> WatchRequestOf(CommandContext& context, const FlagValues& f
   if (words.size() == 2 && prefix) {
     return InvalidArgument("`range_end` and `--prefix` are mutually exclusive");
   }
-  client::WatchRequest& request = command.request;
+  keel::WatchRequest& request = command.request;
   request.range.begin = words[0].empty() ? std::string(1, '\0') : words[0];
   if (words.size() == 2) request.range.end = words[1];
   if (prefix) request.range.end = PrefixEnd(words[0]);
@@ -68,11 +68,11 @@ Result<WatchCommand> WatchRequestOf(CommandContext& context, const FlagValues& f
   request.previous = flags.Switch("prev-kv");
   request.progress = flags.Switch("progress-notify");
   // Like etcdctl, print only the reports that the server sends without a request.
-  if (request.progress) request.progress_interval = client::Milliseconds(0);
+  if (request.progress) request.progress_interval = keel::Milliseconds(0);
   return command;
 }
 
-void Fill(const client::KeyValue& from, mvccpb::KeyValue* to) {
+void Fill(const keel::KeyValue& from, mvccpb::KeyValue* to) {
   to->set_key(from.key);
   to->set_value(from.value);
   to->set_create_revision(static_cast<int64_t>(from.create_revision.value()));
@@ -83,16 +83,16 @@ void Fill(const client::KeyValue& from, mvccpb::KeyValue* to) {
 }
 
 // Converts a batch back to the server's message, which the printer takes.
-pb::WatchResponse ToResponse(int64_t number, const client::WatchBatch& batch) {
+pb::WatchResponse ToResponse(int64_t number, const keel::WatchBatch& batch) {
   pb::WatchResponse response;
   response.set_watch_id(number);
   response.mutable_header()->set_cluster_id(batch.header.cluster_id);
   response.mutable_header()->set_member_id(batch.header.member.value());
   response.mutable_header()->set_revision(static_cast<int64_t>(batch.header.revision.value()));
   response.mutable_header()->set_raft_term(batch.header.term.value());
-  for (const client::Event& from : batch.events) {
+  for (const keel::Event& from : batch.events) {
     mvccpb::Event* event = response.add_events();
-    const bool is_put = from.kind == client::Event::Kind::kPut;
+    const bool is_put = from.kind == keel::Event::Kind::kPut;
     event->set_type(is_put ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
     Fill(from.kv, event->mutable_kv());
     if (from.previous) Fill(*from.previous, event->mutable_prev_kv());
@@ -147,17 +147,17 @@ class Watches {
   }
 
  private:
-  static constexpr client::Milliseconds kWatchPollInterval{50};
+  static constexpr keel::Milliseconds kWatchPollInterval{50};
 
   struct Watch {
-    Watch(int64_t with_number, const client::Client& client, WatchCommand command)
+    Watch(int64_t with_number, const keel::Client& client, WatchCommand command)
         : number(with_number),
           program(std::move(command.program)),
-          watcher(&client, std::move(command.request)) {}
+          watcher(client, std::move(command.request)) {}
 
     const int64_t number;
     const std::vector<std::string> program;
-    client::Watcher watcher;
+    keel::Watcher watcher;
   };
 
   std::vector<std::shared_ptr<Watch>> List() {
@@ -182,7 +182,7 @@ class Watches {
     return context_.Print(PrintWatch(context_.style(), response));
   }
 
-  ExitCode ShowBatch(const Watch& watch, const client::WatchBatch& batch) {
+  ExitCode ShowBatch(const Watch& watch, const keel::WatchBatch& batch) {
     if (batch.events.empty()) {
       context_.Out("progress notify: " + std::to_string(batch.header.revision.value()) + "\n");
     }

@@ -26,7 +26,7 @@ ExitCode RunWithRollout(
   if (status.ok()) return ExitCode::kSuccess;
   if (status.code() == Code::kFailedPrecondition)
     return context.Fail(ExitCode::kError, status.message());
-  if (!client::IsOutcomeUnknown(status)) return context.Fail(status);
+  if (!keel::IsOutcomeUnknown(status)) return context.Fail(status);
   return context.Fail(
       ExitCode::kError,
       DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");

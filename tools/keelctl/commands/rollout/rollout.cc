@@ -332,9 +332,8 @@ Status PromoteRelease(CommandContext& context, const StepRequest& request) {
 }
 
 Status AbortRelease(CommandContext& context, const StepRequest& request) {
-  KEEL_ASSIGN_OR_RETURN(
-      const auto release,
-      client::Kv(&context.calls().client()).Get(releases::ReleaseKey(request.prefix())));
+  KEEL_ASSIGN_OR_RETURN(const auto release,
+                        context.calls().client().Get(releases::ReleaseKey(request.prefix())));
   if (!release.has_value())
     return FailedPrecondition(Quote(request.prefix()) + " has no release in progress");
   KEEL_ASSIGN_OR_RETURN(const StepResponse step,

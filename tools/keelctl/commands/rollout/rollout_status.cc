@@ -59,7 +59,7 @@ void AddVersions(const api::DescribeReleaseResponse& config,
 
 void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Release& release,
                 ConfigScreen* screen) {
-  const std::vector<client::Change> changes = ToChanges(screen->prefix, release.changes());
+  const std::vector<keel::Change> changes = ToChanges(screen->prefix, release.changes());
   const api::ReleaseAdoption& adoption = release.adoption();
   const std::vector<releases::Release::Target> targets = ToTargets(release.targets());
   screen->text += "\nThe candidate " + Printable(release.version()) + " goes to " +
@@ -100,9 +100,8 @@ Status ShowAllConfigs(CommandContext& context) {
   Table table{.heading = {"PREFIX", "VERSION", "GOES TO", "NOTE"}};
   JsonArray json;
   const std::string family = releases::kReleasesPrefix;
-  client::Pages pages =
-      client::Kv(&context.calls().client()).List(client::KeyRange::Prefix(family));
-  for (const client::KeyValue& kv : pages) {
+  keel::Pages pages = context.calls().client().List(keel::KeyRange::Prefix(family));
+  for (const keel::KeyValue& kv : pages) {
     const auto found = kv.key.ends_with('/') ? releases::Release::Parse(kv.value) : std::nullopt;
     if (!found.has_value() || found->version.empty()) continue;
     const std::string prefix = kv.key.substr(family.size());

@@ -20,7 +20,7 @@ namespace {
 constexpr size_t kAppPasswordBytes = 20;
 
 Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
-  using client::KeyRange;
+  using keel::KeyRange;
   NewRole role{.name = "app-" + name};
   for (const std::string& prefix : SplitList(Join(flags.All("prefix"), ","))) {
     role.reads.push_back(KeyRange::Prefix(releases::ReleaseKey(prefix)));
@@ -83,7 +83,7 @@ Status CheckLeftRole(Calls& calls, const NewRole& role) {
   if (found.status().message().find("role name not found") != std::string::npos) return {};
   KEEL_RETURN_IF_ERROR(found.status());
   for (const authpb::Permission& permission : found->perm()) {
-    const auto is_same = [&](const client::KeyRange& range) {
+    const auto is_same = [&](const keel::KeyRange& range) {
       return range.begin == permission.key() && range.end == permission.range_end();
     };
     if (std::ranges::any_of(role.reads, is_same) || std::ranges::any_of(role.writes, is_same))

@@ -4,7 +4,7 @@
 #include <chrono>
 
 #include "base/text.h"
-#include "keel/types.h"
+#include "keel/table_row.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/transactions.h"
@@ -20,21 +20,6 @@ namespace {
 
 constexpr std::chrono::milliseconds kIndexPollInterval(200);
 constexpr size_t kCellBytesMax = 60;  // on a terminal
-constexpr size_t kRowNumberDigits = 20;
-
-// Returns true for 42, =42, ==42 and so on.
-bool IsNumberAfterEquals(std::string_view id) {
-  return ParseRowNumber(id.substr(std::min(id.find_first_not_of('='), id.size()))).has_value();
-}
-
-std::string DecodeRowId(const std::string& encoded) {
-  if (encoded.size() == kRowNumberDigits) {
-    std::string digits =
-        encoded.substr(std::min(encoded.find_first_not_of('0'), kRowNumberDigits - 1));
-    if (ParseRowNumber(digits).has_value()) return digits;
-  }
-  return IsNumberAfterEquals(encoded) ? "=" + encoded : encoded;
-}
 
 // Lists the table again until none of its indexes is being built.
 Result<api::TablesResponse> AwaitIndexes(CommandContext& context, const std::string& name) {
@@ -194,10 +179,7 @@ std::optional<int64_t> ParseRowNumber(std::string_view id) {
   return *number;
 }
 
-std::string EncodeRowId(const std::string& id) {
-  if (ParseRowNumber(id).has_value()) return std::string(kRowNumberDigits - id.size(), '0') + id;
-  return IsNumberAfterEquals(id) ? id.substr(1) : id;
-}
+std::string EncodeRowId(const std::string& id) { return RowId(id).key_part(); }
 
 void HintAtRow(CommandContext& context, const std::string& key) {
   const size_t slash = key.rfind('/');
@@ -222,7 +204,7 @@ void HintAtRow(CommandContext& context, const std::string& key) {
 }
 
 TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv) {
-  const std::string id = DecodeRowId(kv.key().substr(table.size() + 1));
+  const std::string id = internal::KeyPartToId(kv.key().substr(table.size() + 1));
   return {.id = ParseRowNumber(id).has_value() ? document::Value::Number(id)
                                                : document::Value::String(id),
           .value = document::ParseJson(kv.value(), {.values_max = kv.value().size()})
@@ -291,7 +273,7 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
 
 Result<api::TxnResponse> WriteRows(CommandContext& context, const api::TxnRequest& request) {
   Result<api::TxnResponse> reply = SendTxn(context.calls(), request);
-  if (client::IsOutcomeUnknown(reply.status())) {
+  if (keel::IsOutcomeUnknown(reply.status())) {
     return Unavailable(DescribeFailure(reply.status()) +
                        "; the write may have taken effect, so check before you repeat it");
   }

@@ -12,7 +12,7 @@
 #include "tests/support/net/local_channel.h"
 #include "tests/unit/net/manual_executor.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 class EndObserver final : public net::CallObserver {
@@ -59,4 +59,4 @@ TEST(ClusterCheckTest, TheQuestionForTheIdEndsWithTheTimeoutOfItsCall) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

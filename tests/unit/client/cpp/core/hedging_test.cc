@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 class HedgingTest : public testing::Test {
@@ -98,4 +98,4 @@ TEST_F(HedgingTest, ZeroPercentAllowsNoHedge) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

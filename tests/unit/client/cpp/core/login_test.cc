@@ -11,7 +11,7 @@
 #include "keel/keel.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 // Members that accept only the newest token.
@@ -51,10 +51,10 @@ class LoginTest : public testing::Test {
 
 TEST_F(LoginTest, OneLoginServesAllCallsUntilItExpires) {
   const Client client(As("ann", "secret"));
-  for (int i = 0; i < 3; ++i) EXPECT_TRUE(Kv(&client).Get("k").ok());
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(client.Get("k").ok());
   EXPECT_EQ(logins_, 1);
   ++logins_;  // the member forgets the token
-  EXPECT_TRUE(Kv(&client).Get("k").ok());
+  EXPECT_TRUE(client.Get("k").ok());
   EXPECT_EQ(logins_, 3);
 }
 
@@ -68,15 +68,15 @@ TEST_F(LoginTest, TheOtherMembersAreDiscoveredAfterTheLogin) {
     return Answer{};
   });
   const Client client(As("ann", "secret"));
-  ASSERT_TRUE(Kv(&client).Get("k").ok());
+  ASSERT_TRUE(client.Get("k").ok());
   EXPECT_EQ(found.get_future().wait_for(Seconds(60)), std::future_status::ready);
 }
 
 TEST_F(LoginTest, AWrongPasswordIsReportedAtOnce) {
   const Client client(As("ann", "wrong"));
-  EXPECT_EQ(Kv(&client).Get("k").status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(client.Get("k").status().code(), Code::kInvalidArgument);
   EXPECT_EQ(logins_, 0);
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -12,7 +12,7 @@
 
 #include "tests/unit/net/manual_executor.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 class SilenceDetectorTest : public testing::Test {
@@ -302,4 +302,4 @@ TEST_F(SilenceDetectorTest, ProbingEndsWithTheLastCallEvenIfNobodyAnswers) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 // Shows a query as its key or table, a check in brackets, and any write as W.
@@ -51,7 +51,7 @@ class Steps : public testing::Test {
 };
 
 TEST_F(Steps, AReadCarriesTheWritesOnlyIfOneCanChangeIt) {
-  Write(AddRequest{.key = "n"});
+  Write(AddRequest("n", 1));
   Write(UpdateRequest{.table = "t", .id = "1"});
   EXPECT_EQ(Get({"a", "t/2"}), "a t/2;");
   EXPECT_EQ(Get({"t/1"}), "W W t/1;");
@@ -63,9 +63,9 @@ TEST_F(Steps, AReadCarriesTheWritesOnlyIfOneCanChangeIt) {
 
 TEST_F(Steps, AReadIsRepeatedOnlyAfterAWriteThatCanChangeIt) {
   EXPECT_EQ(Get({"n", "n"}), "n;");
-  Write(AddRequest{.key = "other"});
+  Write(AddRequest("other", 1));
   EXPECT_EQ(Get({"n"}), "");
-  Write(AddRequest{.key = "n"});
+  Write(AddRequest("n", 1));
   EXPECT_EQ(Get({"n"}), "W W n;");
   EXPECT_EQ(Get({"n"}), "");
   EXPECT_EQ(Commit(), "[n] W W [n]");
@@ -79,8 +79,8 @@ TEST_F(Steps, AWriteToAPendingIdCanChangeAnyRowOfItsTable) {
 }
 
 TEST_F(Steps, APutOrADeleteAnswersAGetWithoutACall) {
-  Write(PutRequest{.key = "a", .value = "1"});
-  Write(DeleteRequest{.range = KeyRange::One("b")});
+  Write(PutRequest("a", "1"));
+  Write(DeleteRequest(KeyRange::One("b")));
   EXPECT_EQ(Get({"a", "b"}), "");
   EXPECT_EQ(last_.answers.at(0).rows.at(0).value, "1");
   EXPECT_TRUE(last_.answers.at(1).rows.empty());
@@ -90,8 +90,8 @@ TEST_F(Steps, APutOrADeleteAnswersAGetWithoutACall) {
 TEST_F(Steps, TheNextRunFetchesTheEarlierKeysTogetherAndChecksThoseThatItUses) {
   EXPECT_EQ(Get({"a", "b", "c", "d"}), "a b c d;");
   workspace_.Restart();
-  Write(AddRequest{.key = "a"});
-  Write(PutRequest{.key = "d", .value = "1"});
+  Write(AddRequest("a", 1));
+  Write(PutRequest("d", "1"));
   EXPECT_EQ(Get({"a", "d"}), "b c d W W a;");
   EXPECT_EQ(last_.answers.at(1).rows.size(), 1U);
   EXPECT_EQ(Get({"b"}), "");
@@ -101,9 +101,9 @@ TEST_F(Steps, TheNextRunFetchesTheEarlierKeysTogetherAndChecksThoseThatItUses) {
 TEST_F(Steps, ALargeReadLeavesRoomForTheWrites) {
   std::vector<std::string> keys;
   for (int i = 0; i < 2500; ++i) keys.push_back(std::to_string(i));
-  for (int i = 0; i < 10; ++i) Write(AddRequest{.key = "1999"});
+  for (int i = 0; i < 10; ++i) Write(AddRequest("1999", 1));
   EXPECT_EQ(std::ranges::count(Get(keys), ';'), 2);
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

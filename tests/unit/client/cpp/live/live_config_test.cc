@@ -17,8 +17,9 @@
 #include "base/process/temp_directory.h"
 #include "client/cpp/live/cache_file.h"
 #include "client/cpp/live/picker.h"
+#include "keel/json.h"
 
-namespace keel::client {
+namespace keel {
 namespace {
 
 struct PoolSettings {
@@ -93,7 +94,30 @@ TEST(JsonCodec, AValueThatItsTypeWouldChangeIsRefused) {
   EXPECT_FALSE(Codec<Pair>::Decode(R"(["a",[128]])").ok());
   EXPECT_FALSE(Codec<Pair>::Decode(R"(["a",[1,2]])").ok());
   struct Derived : PoolSettings {};
-  static_assert(!internal::JsonValue<Derived>);
+  static_assert(!internal::ListsFields<Derived>);
+}
+
+enum class Colour : uint8_t { kRed, kGreen, kNameless };
+NLOHMANN_JSON_SERIALIZE_ENUM(Colour, {{Colour::kRed, "RED"}, {Colour::kGreen, "GREEN"}})
+enum class Size : uint8_t { kSmall, kLarge };
+struct Tree {
+  std::vector<Tree> children;
+  std::map<Colour, Size> sizes;
+  std::optional<nlohmann::json> extra;
+};
+KEEL_JSON(Tree, children, sizes, extra)
+
+TEST(JsonCodec, NestedStructsMayHaveTheTypesOfTheJsonLibrary) {
+  const std::string text =
+      R"({"children":[{"children":[],"sizes":{"GREEN":1},"extra":["[",1.5]}],"sizes":{},"extra":null})";
+  EXPECT_EQ(Codec<Tree>::Encode(Codec<Tree>::Decode(text).value()).value(), text);
+  EXPECT_EQ(Codec<Colour>::Decode(Codec<Colour>::Encode(Colour::kGreen).value()).value(),
+            Colour::kGreen);
+  EXPECT_FALSE(Codec<Colour>::Encode(Colour::kNameless).ok());
+  EXPECT_FALSE(Codec<Tree>::Decode(R"({"sizes":{"BLUE":0}})").ok());
+  Tree deep;
+  for (int i = 0; i < 100; ++i) deep = Tree{.children = {deep}};
+  EXPECT_FALSE(Codec<Tree>::Encode(deep).ok());
 }
 
 TEST(CacheFile, EveryDamagedByteAndEveryTruncationIsNoticed) {
@@ -137,4 +161,4 @@ TEST(Picker, PicksAreSmoothAndGoOnRotatingWhileTheListChanges) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel

@@ -14,7 +14,7 @@ struct FormattedService {
 
 // An error is returned as the text.
 FormattedService FormatOrders(std::string_view text,
-                              const std::vector<client::ServiceInstance>& instances) {
+                              const std::vector<keel::ServiceInstance>& instances) {
   const Result<ServiceFormat> format = ServiceFormat::Parse(text);
   if (!format.ok()) return {.text = std::string(format.status().message())};
   FormattedService result;

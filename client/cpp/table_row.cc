@@ -1,0 +1,249 @@
+// Turns the queries and updates of keel/query.h into the steps of a transaction.
+#include "keel/table_row.h"
+
+#include <algorithm>
+
+#include "base/numbers.h"
+#include "base/text.h"
+
+namespace keel {
+
+namespace {
+
+bool IsCanonicalNumber(std::string_view text) {
+  const int64_t number = ParseNumber<int64_t>(text).value_or(-1);
+  return number >= 0 && std::to_string(number) == text;
+}
+
+// Returns true for "42", "=42", "==42" and so on.
+bool IsNumberAfterEqualSigns(std::string_view text) {
+  return IsCanonicalNumber(text.substr(std::min(text.find_first_not_of('='), text.size())));
+}
+
+void KeepFirstError(Status* first, Status next) {
+  if (first->ok()) *first = std::move(next);
+}
+
+}  // namespace
+
+// ---- ids ----
+
+int64_t internal::KeyPartToNumber(std::string_view key_part) {
+  // KeyPart writes a negative number as its two's complement, so that it sorts correctly.
+  if (key_part.size() > kNumberDigits && key_part.front() == '-') {
+    return static_cast<int64_t>(ParseNumber<uint64_t>(key_part.substr(1)).value_or(0));
+  }
+  return ParseNumber<int64_t>(key_part).value_or(0);
+}
+
+std::string internal::KeyPartToId(std::string_view key_part) {
+  const int64_t number = KeyPartToNumber(key_part);
+  if (number >= 0 && KeyPart(number).text() == key_part) return std::to_string(number);
+  return (IsNumberAfterEqualSigns(key_part) ? "=" : "") + std::string(key_part);
+}
+
+std::string internal::IdToKeyPart(std::string_view id) {
+  if (IsCanonicalNumber(id)) return KeyPart(KeyPartToNumber(id)).text();
+  return std::string(id.substr(IsNumberAfterEqualSigns(id) ? 1 : 0));
+}
+
+int64_t RowId::number() const {
+  const int64_t parsed = internal::KeyPartToNumber(key_part());
+  return KeyPart(parsed).text() == key_part() ? parsed : 0;
+}
+
+std::string RowId::key_part() const {
+  return reference_ ? KeyPart(reference_->number()).text() : key_part_;
+}
+
+namespace internal {
+
+// ---- queries and updates ----
+
+Status CheckFieldNames(const std::vector<std::string>& names) {
+  if (std::ranges::none_of(names, &std::string::empty)) return {};
+  return InvalidArgument("a field has no name: list each member that you use in KEEL_JSON");
+}
+
+Status FieldValues::Set(const std::string& name, JsonSource value) {
+  KEEL_RETURN_IF_ERROR(CheckFieldNames({name}));
+  if (values.contains(name) || references.contains(name)) {
+    return InvalidArgument("the field '" + name + "' is given twice");
+  }
+  const std::pair member(std::string_view(name), value);
+  const auto write = [](const void* from, JsonWriter* out) {
+    const auto& [key, source] = *static_cast<decltype(member)*>(from);
+    out->Open('{');
+    out->Name(key);
+    source.write(source.value, out);
+  };
+  const Result<std::string> json = EncodeJson({&member, write}, &references);
+  if (!json.ok()) return json.status().WithContext("the field '" + name + "'");
+  if (!references.contains(name)) values[name] = json->substr(1);
+  return {};
+}
+
+std::string FieldValues::Print() const {
+  std::string json;
+  for (const auto& [name, member] : values) json.append(json.empty() ? "{" : ",").append(member);
+  return json.empty() ? json : json + "}";
+}
+
+void QueryParts::Where(const std::string& name, JsonSource value) {
+  KeepFirstError(&status, equal.Set(name, value));
+}
+
+void QueryParts::OrderBy(const std::string& name) {
+  KeepFirstError(&status, CheckFieldNames({name}));
+  if (!request.order_by.empty() && request.order_by != name) {
+    KeepFirstError(
+        &status, InvalidArgument("the order and the bounds of a query must have one field, not '" +
+                                 request.order_by + "' and '" + name + "'"));
+  }
+  request.order_by = name;
+}
+
+void QueryParts::Bound(std::string QueryRequest::* bound, const std::string& name,
+                       JsonSource value) {
+  OrderBy(name);
+  const Result<std::string> json = EncodeJson(value);
+  KeepFirstError(&status, json.status());
+  request.*bound = json.ok() && *json != "null" ? *json : "";
+}
+
+void UpdateParts::Set(FieldValues UpdateParts::* list, const std::string& name, JsonSource value) {
+  KeepFirstError(&status, (this->*list).Set(name, value));
+  if (expected.references.empty()) return;
+  KeepFirstError(&status, InvalidArgument("an update cannot expect the number of a new row"));
+}
+
+// ---- reads ----
+
+Result<std::string> TableCalls::ToKeyPart(const Transaction& txn, const RowId& id) {
+  if (!id.reference() || !id.reference()->is_pending()) return id.key_part();
+  KEEL_ASSIGN_OR_RETURN(const uint32_t insert, txn.FindInsert(*id.reference()));
+  return '\0' + std::to_string(insert);
+}
+
+ReadRequest TableCalls::PlanGets(const Transaction& txn, const std::vector<RowId>& ids,
+                                 const std::vector<std::string>& fields) const {
+  KEEL_RETURN_IF_ERROR(CheckFieldNames(fields));
+  std::vector<QueryRequest> queries;
+  for (const RowId& id : ids) {
+    KEEL_ASSIGN_OR_RETURN(const std::string key_part, ToKeyPart(txn, id));
+    queries.push_back({.range = KeyRange::One(name_ + "/" + key_part), .fields = fields});
+  }
+  return queries;
+}
+
+ReadRequest TableCalls::PlanQuery(const Transaction& txn, const QueryParts& query,
+                                  bool count_only) const {
+  KEEL_RETURN_IF_ERROR(query.status);
+  KEEL_RETURN_IF_ERROR(CheckFieldNames(query.request.fields));
+  // A cursor often comes from a URL, and Protobuf takes only UTF-8.
+  if (!IsUtf8(query.request.cursor))
+    return InvalidArgument("invalid cursor: use that of the previous page");
+  QueryRequest request = query.request;
+  request.table = name_;
+  request.equal = query.equal.Print();
+  request.count_only = count_only;
+  KEEL_ASSIGN_OR_RETURN(request.references, txn.FindInserts(query.equal.references));
+  return std::vector{std::move(request)};
+}
+
+std::vector<StoredRow> TableCalls::RowsOf(const QueryResult& answer,
+                                          const std::vector<Number>& inserts) const {
+  std::vector<StoredRow> rows;
+  for (const KeyValue& kv : answer.rows) {
+    const std::string key_part = kv.key.substr(name_.size() + 1);
+    RowId id = KeyPartToId(key_part);
+    if (key_part.starts_with('\0')) {
+      const size_t insert = ParseNumber<size_t>(key_part.substr(1)).value_or(SIZE_MAX);
+      if (insert < inserts.size()) id = Reference(inserts[insert]);
+    }
+    rows.push_back({.id = std::move(id), .json = kv.value});
+  }
+  for (const auto& [row, fields] : answer.pending_fields) {
+    for (const auto& [field, insert] : fields) {
+      if (row >= rows.size() || insert >= inserts.size()) continue;
+      rows[row].references[field] = Reference(inserts[insert]);
+    }
+  }
+  return rows;
+}
+
+Status TableCalls::NameRowIn(const Status& error, const RowId& id) const {
+  const bool is_new = id.reference() && id.reference()->is_pending();
+  return error.WithContext((is_new ? "a new row" : "the row '" + id.text() + "'") +
+                           " of the table '" + name_ + "'");
+}
+
+// ---- writes ----
+
+Number TableCalls::Insert(Transaction& txn, const RowId* id, EncodedRow row,
+                          InsertOptions options) const {
+  const auto plan = [&]() -> Result<Txn::Step> {
+    InsertRequest insert{.table = name_, .ttl = options.ttl};
+    if (id != nullptr) {
+      KEEL_ASSIGN_OR_RETURN(insert.id, ToKeyPart(txn, *id));
+      if (insert.id.empty())
+        return InvalidArgument("the id of a new row of '" + name_ + "' is empty");
+    }
+    KEEL_ASSIGN_OR_RETURN(insert.value, std::move(row.json));
+    KEEL_ASSIGN_OR_RETURN(insert.references, txn.FindInserts(row.references));
+    return Txn::Step(std::move(insert));
+  };
+  return txn.Log(plan());
+}
+
+Number TableCalls::Update(Transaction& txn, const RowId& id, UpdateParts update,
+                          bool returns_row) const {
+  const auto plan = [&]() -> Result<Txn::Step> {
+    UpdateRequest& request = update.request;
+    KEEL_RETURN_IF_ERROR(update.status);
+    KEEL_RETURN_IF_ERROR(CheckFieldNames(request.remove));
+    for (const FieldAdd& add : request.add) KEEL_RETURN_IF_ERROR(CheckFieldNames({add.field}));
+    request.table = name_;
+    request.expected = update.expected.Print();
+    request.set = update.set.Print();
+    request.returns_row = returns_row;
+    KEEL_ASSIGN_OR_RETURN(request.id, ToKeyPart(txn, id));
+    KEEL_ASSIGN_OR_RETURN(request.references, txn.FindInserts(update.set.references));
+    return Txn::Step(std::move(request));
+  };
+  return txn.Log(plan());
+}
+
+Status TableCalls::Replace(Transaction& txn, const RowId& id, EncodedRow before,
+                           EncodedRow after) const {
+  UpdateRequest update{.table = name_};
+  KEEL_ASSIGN_OR_RETURN(update.id, ToKeyPart(txn, id));
+  KEEL_ASSIGN_OR_RETURN(update.base, std::move(before.json));
+  KEEL_ASSIGN_OR_RETURN(update.set, std::move(after.json));
+  KEEL_ASSIGN_OR_RETURN(update.references, txn.FindInserts(after.references));
+  txn.Log(std::move(update));
+  return {};
+}
+
+void TableCalls::Delete(Transaction& txn, const RowId& id) const {
+  const Result<std::string> key_part = ToKeyPart(txn, id);
+  key_part.ok() ? txn.Delete(name_ + "/" + *key_part) : (void)txn.Log(key_part.status());
+}
+
+Number TableCalls::Enqueue(Transaction& txn, EncodedRow body, Milliseconds delay) const {
+  const auto plan = [&]() -> Result<Txn::Step> {
+    EnqueueRequest enqueue{.queue = name_, .delay = delay};
+    KEEL_ASSIGN_OR_RETURN(enqueue.body, std::move(body.json));
+    KEEL_ASSIGN_OR_RETURN(enqueue.references, txn.FindInserts(body.references));
+    return Txn::Step(std::move(enqueue));
+  };
+  return txn.Log(plan());
+}
+
+void TableCalls::Settle(Transaction& txn, SettleRequest request) const {
+  request.queue = name_;
+  txn.Log(std::move(request));
+}
+
+}  // namespace internal
+}  // namespace keel

@@ -1,0 +1,212 @@
+// Tests of completion tokens with real members: executors, exceptions, cancellation and the end of
+// a client or a context. consumer/recipes.cc has everyday coroutines.
+#include <gtest/gtest.h>
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/deferred.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/use_future.hpp>
+#include <future>
+#include <memory>
+#include <thread>
+
+#include "keel/asio.h"
+#include "keel/keel.h"
+#include "tests/system/sdk/live_options.h"
+
+namespace keel {
+namespace {
+
+namespace asio = boost::asio;
+
+struct Tally {
+  int64_t count = 0;
+};
+KEEL_JSON(Tally, count)
+
+class Tokens : public testing::Test {
+ protected:
+  void SetUp() override {
+    OrThrow(tallies_.Create(kv_, asio::use_future).get());
+    OrThrow(jobs_.Create(kv_, {.backoff = Milliseconds(1)}, asio::use_future).get());
+    OrThrow(tallies_.Insert(kv_, {}));
+  }
+  [[nodiscard]] size_t CountLockKeys() const {
+    return kv_.Get(KeyRange::Prefix("__keel/locks/")).value().kvs.size();
+  }
+  template <class Condition>
+  void RunUntil(Condition condition) {
+    while (!condition()) {
+      context_->restart();
+      context_->run_for(Milliseconds(5));
+    }
+  }
+  // Returns a callback that runs on the context, and that `cancel_` cancels.
+  auto StoreIn(std::optional<Status>* end) {
+    const auto store = [end]<class Answer>(const Answer& answer) {
+      if constexpr (std::same_as<Answer, Status>) {
+        *end = answer;
+      } else {
+        *end = answer.status();
+      }
+    };
+    return asio::bind_cancellation_slot(cancel_.slot(), asio::bind_executor(*context_, store));
+  }
+
+  const std::string prefix_ =
+      std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
+  const Client client_{LiveOptions()};
+  const Kv kv_ = client_.WithPrefix(prefix_);
+  const Table<Tally> tallies_{"tallies"};
+  const Queue<int> jobs_{"jobs"};
+  asio::cancellation_signal cancel_;
+  std::unique_ptr<asio::io_context> context_ = std::make_unique<asio::io_context>();
+};
+
+TEST_F(Tokens, ModifyRunsItsFunctionOnTheExecutorAndLosesNoUpdate) {
+  const auto raise = [thread = std::this_thread::get_id()](Tally& tally) {
+    EXPECT_EQ(std::this_thread::get_id(), thread);
+    ++tally.count;
+  };
+  int64_t sum = 0;
+  const auto add = [&](const std::exception_ptr& /*none*/, Result<Tally> row) {
+    sum += row->count;
+  };
+  for (int i = 0; i < 8; ++i) tallies_.Modify(kv_, 1, raise, asio::bind_executor(*context_, add));
+  context_->run();
+  EXPECT_EQ(sum, 36);
+}
+
+TEST_F(Tokens, AnExceptionOfTheFunctionReachesTheCallerAndWritesNothing) {
+  const auto refuse = [](Transaction& txn) {
+    txn.Put("never", 1);
+    throw std::range_error("no");
+  };
+  EXPECT_THROW((void)Transact(kv_, refuse, asio::use_future).get(), std::range_error);
+  EXPECT_FALSE(kv_.Get("never").value().has_value());
+  auto missing = co_spawn(*context_, tallies_.UpdateAndGet(kv_, 2, Add(&Tally::count, 1), kOrThrow),
+                          asio::use_future);
+  context_->run();
+  try {
+    missing.get();
+    ADD_FAILURE();
+  } catch (const Error& error) {
+    EXPECT_EQ(error.kind(), ErrorKind::kNotFound);
+  }
+}
+
+TEST_F(Tokens, ADeferredOperationOwnsItsArguments) {
+  auto modify = Table<Tally>("tallies").Modify(
+      kv_.WithNote("later"), 1, [](Tally& row) { row.count = 5; }, asio::deferred);
+  auto query =
+      Table<Tally>("tallies").Query(kv_.WithNote("later"), Query<Tally>().Limit(1), asio::deferred);
+  EXPECT_EQ(tallies_.Get(kv_, 1).value()->count, 0);
+  EXPECT_TRUE(std::move(modify)(asio::use_future).get().ok());
+  EXPECT_EQ(std::move(query)(asio::use_future).get()->rows.at(0).value->count, 5);
+}
+
+TEST_F(Tokens, ACancelledWaitForALockLeavesItsQueue) {
+  const Lease lease = Lease::Grant(kv_, {.ttl = Seconds(600)}, asio::use_future).get().value();
+  Lock held = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  for (const LeaseId given : {LeaseId(), lease.id()}) {
+    std::optional<Status> end;
+    Lock::Acquire(kv_, "door", {.ttl = Seconds(600), .lease = given}, StoreIn(&end));
+    RunUntil([&] { return CountLockKeys() == 2; });
+    cancel_.emit(asio::cancellation_type::terminal);
+    RunUntil([&] { return end.has_value(); });
+    EXPECT_EQ(end->code(), Code::kCancelled);
+    RunUntil([&] { return CountLockKeys() == 1; });
+  }
+  std::future<Result<Lock>> next = Lock::Acquire(kv_, "door", asio::use_future);
+  EXPECT_EQ(held.Unlock(asio::use_future).get(), Status());
+  EXPECT_FALSE(held.alive());
+  EXPECT_TRUE(next.get().ok());
+}
+
+TEST_F(Tokens, ACancelledTransactionEndsWithAStatusAndWritesNothing) {
+  const auto write = [&](Transaction& txn) -> asio::awaitable<void> {
+    txn.Put("never", 1);
+    cancel_.emit(asio::cancellation_type::terminal);
+    co_await txn.Get("other", kOrThrow);
+  };
+  auto end = Transact(kv_, write, asio::bind_cancellation_slot(cancel_.slot(), asio::use_future));
+  EXPECT_EQ(end.get().code(), Code::kCancelled);
+  EXPECT_FALSE(kv_.Get("never").value().has_value());
+}
+
+TEST_F(Tokens, ALossIsReportedEvenIfItCameFirst) {
+  Lock lock = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  ASSERT_TRUE(kv_.Delete(lock.key()).ok());
+  RunUntil([&] { return !lock.alive(); });
+  std::promise<Status> lost;
+  lock.OnLost([&](const Status& why) { lost.set_value(why); });
+  EXPECT_EQ(lost.get_future().get().code(), Code::kNotFound);
+}
+
+TEST_F(Tokens, AWorkerRunsCoroutinesAtOnceAndEndsAfterThem) {
+  for (int i = 0; i < 3; ++i) OrThrow(jobs_.Enqueue(kv_, i));
+  Lock gate = Lock::Acquire(kv_, "gate", {.ttl = Seconds(600)}).value();
+  int waiting = 0;
+  const auto run = [&](const ClaimedTask<int>& task, Transaction& txn) -> asio::awaitable<void> {
+    if (task.attempts == 1) throw std::runtime_error("not yet");
+    ++waiting;
+    Lock passed = co_await Lock::Acquire(kv_, "gate", {.ttl = Seconds(600)}, kOrThrow);
+    tallies_.Update(txn, 1, Add(&Tally::count, 1));
+    co_await passed.Unlock(kOrThrow);
+  };
+  std::optional<Status> end;
+  jobs_.Work(kv_, run, {.workers = 3, .claim = Seconds(600)}, StoreIn(&end));
+  RunUntil([&] { return waiting == 3; });
+  cancel_.emit(asio::cancellation_type::terminal);
+  OrThrow(gate.Unlock());
+  RunUntil([&] { return end.has_value(); });
+  EXPECT_EQ(end->code(), Code::kCancelled);
+  EXPECT_EQ(tallies_.Get(kv_, 1).value()->count, 3);
+  EXPECT_TRUE(kv_.Get(KeyRange::Prefix("jobs/")).value().kvs.empty());
+}
+
+TEST_F(Tokens, TheEndOfAContextCancelsItsOperations) {
+  const Lock held = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  OrThrow(jobs_.Enqueue(kv_, 1));
+  const auto run = [&](const ClaimedTask<int>& /*task*/,
+                       Transaction& /*txn*/) -> asio::awaitable<void> {
+    co_await Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}, kOrThrow);
+  };
+  std::optional<Status> end;
+  jobs_.Work(kv_, run, {.workers = 2, .claim = Seconds(3)}, StoreIn(&end));
+  RunUntil([&] { return CountLockKeys() == 2; });
+  context_ = std::make_unique<asio::io_context>();
+  RunUntil([&] { return CountLockKeys() == 1; });
+  EXPECT_FALSE(end.has_value());
+  // Nothing extends the claim of the abandoned task any more.
+  EXPECT_TRUE(jobs_.Claim(kv_, {.timeout = Seconds(600)}).value().has_value());
+}
+
+TEST_F(Tokens, TheEndOfAClientEndsItsLongOperations) {
+  const Lock held = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  auto other = std::make_unique<Client>(LiveOptions());
+  const Kv kv = other->WithPrefix(prefix_);
+  auto lock = Lock::Acquire(kv, "door", asio::use_future);
+  auto work = jobs_.Work(kv, [](const auto& /*task*/, Transaction& /*txn*/) {}, asio::use_future);
+  RunUntil([&] { return CountLockKeys() == 2; });
+  auto created = Table<Tally>("late", {IndexOn(&Tally::count)}).Create(kv, asio::use_future);
+  other.reset();
+  EXPECT_EQ(lock.get().status().code(), Code::kCancelled);
+  EXPECT_EQ(work.get().code(), Code::kCancelled);
+  const Status creation = created.get();
+  EXPECT_TRUE(creation.ok() || creation.code() == Code::kCancelled) << creation;
+}
+
+TEST_F(Tokens, PagesAndTheStartOfAWatchTakeTokens) {
+  Watcher watcher(kv_, {.range = KeyRange::Prefix("k")});
+  OrThrow(watcher.WaitUntilCreated(Seconds(600), asio::use_future).get());
+  for (const char* key : {"k1", "k2", "k3"}) OrThrow(kv_.Put(key, ""));
+  EXPECT_EQ(watcher.Next(asio::use_future).get()->events.at(0).kv.key, "k1");
+  Pages pages = kv_.List(KeyRange::Prefix("k"), 2);
+  for (const size_t size : {2U, 1U, 0U})
+    EXPECT_EQ(pages.Next(asio::use_future).get()->size(), size);
+}
+
+}  // namespace
+}  // namespace keel

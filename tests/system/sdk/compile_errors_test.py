@@ -1,0 +1,93 @@
+"""Checks that wrong fields and unsafe temporaries do not compile, and that the first error says what to do.
+
+Each case is compiled alone, against a precompiled header."""
+
+import re
+import subprocess
+
+import pytest
+
+from tests.support.settings import ROOT
+
+pytestmark = pytest.mark.xdist_group("compile_errors")
+
+HEADER = """#include <keel/asio.h>
+#include <keel/keel.h>
+using namespace keel;
+using boost::asio::use_awaitable;
+struct Address { std::string city; };
+KEEL_JSON(Address, city)
+struct Order { std::string user; int cents = 0; bool is_paid = false; double weight = 0; Address address; };
+KEEL_JSON(Order, user, cents, is_paid, weight, address)
+struct Unlisted { int number = 0; };
+extern const Table<Order> orders;
+extern const Queue<Address> parcels;
+"""
+WRONG_TYPE, OTHER_ROW, TWICE = "does not have the type of its field", "members? of the (same|table's own) row type", "store it in a variable"
+WRONG_FIELDS = {
+    '(void)Where(&Order::usr, "ann")': "usr.* is not a member",
+    "(void)Where(&Order::user, 0)": WRONG_TYPE,
+    '(void)Where(&Order::cents, "1")': WRONG_TYPE,
+    "(void)Set(&Order::cents, 1.5)": WRONG_TYPE,
+    '(void)Set(&Order::is_paid, "no")': WRONG_TYPE,
+    "(void)Set(&Order::user, nullptr)": WRONG_TYPE,
+    "(void)Add(&Order::user, 1)": "needs an integer field",
+    "(void)IndexOn(&Order::weight)": "can be indexed",
+    '(void)Where(&Order::user, "ann").OrderBy(&Address::city)': OTHER_ROW,
+    '(void)orders.Query(kv, Where(&Address::city, "Oslo"))': OTHER_ROW,
+    '(void)orders.Update(kv, 1, Set("user", "ann"))': OTHER_ROW,
+    'Table<Order>("orders", {IndexOn("user")})': OTHER_ROW,
+    "(void)Where(&Unlisted::number, 1)": "KEEL_JSON",
+    'txn.Put("k", Unlisted())': "KEEL_JSON",
+    "(void)Transact(kv, [](Transaction&) -> boost::asio::awaitable<void> { co_return; })": "pass a completion token",
+}
+DANGLING = {
+    "Kv dangling = Client()": "deleted function",
+    '(void)co_await kv.List(KeyRange::All()).Next(use_awaitable)': "rvalue|discards qualifiers",
+    '(void)co_await kv.Put({.key = "k", .value = "v"}, use_awaitable)': "no matching function",
+}
+# Only g++ 12 miscompiles these.
+TEMPORARIES = (
+    '(void)co_await orders.Insert(kv, {.user = "ann"}, use_awaitable)',
+    '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, kOrThrow)',
+    '(void)co_await parcels.Enqueue(kv, {"Oslo"}, use_awaitable)',
+    '(void)co_await orders.Update(kv, 1, Set(&Order::address, {"Oslo"}), use_awaitable)',
+    "(void)co_await orders.Modify(kv, 1, [text](Order& order) { order.user = text; }, use_awaitable)",
+    '(void)co_await Transact(kv, [text](Transaction& inner) { inner.Put("k", text); }, use_awaitable)',
+    '(void)co_await parcels.Work(kv, [text](const auto&, Transaction& inner) { inner.Put("k", text); }, use_awaitable)',
+    '(void)co_await History(kv).Keep({.prefix = "a/"}, use_awaitable)',
+    '(void)co_await kv.Commit(Txn().Then(InsertRequest{.table = "orders"}), use_awaitable)',
+)
+
+
+@pytest.fixture(scope="module")
+def errors_of(tmp_path_factory):
+    header = tmp_path_factory.mktemp("compile_errors") / "all.h"
+    header.write_text(HEADER, encoding="utf-8")
+    compiler = ["g++", "-std=c++20", f"-I{ROOT}", f"-I{ROOT}/client/cpp/include"]
+    subprocess.run([*compiler, header], check=True)
+
+    def compile_case(statement):
+        source = f"boost::asio::awaitable<void> Case(Kv kv, Transaction& txn, std::string text) {{ {statement}; co_return; }}"
+        done = subprocess.run([*compiler, "-fsyntax-only", "-include", header, "-xc++", "-"], input=source, capture_output=True, text=True, check=False)
+        return re.findall(r"error: (.*)", done.stderr), done.stderr
+    return compile_case
+
+
+@pytest.mark.parametrize("statement", WRONG_FIELDS)
+def test_a_wrong_field_is_one_short_error(errors_of, statement):
+    errors, output = errors_of(statement)
+    assert len(errors) == 1 and re.search(WRONG_FIELDS[statement], errors[0]) and output.count("\n") < 25, output
+
+
+@pytest.mark.parametrize("statement", DANGLING)
+def test_a_dangling_argument_does_not_compile(errors_of, statement):
+    errors, output = errors_of(statement)
+    assert errors and re.search(DANGLING[statement], errors[0]), output
+
+
+@pytest.mark.parametrize("statement", TEMPORARIES)
+def test_a_temporary_compiles_only_where_it_is_safe(errors_of, statement):
+    errors, output = errors_of(statement)
+    is_miscompiled = int(subprocess.check_output(["g++", "-dumpversion"], text=True).split(".")[0]) < 13
+    assert [TWICE in error for error in errors] == ([True] if is_miscompiled else []), output

@@ -1,0 +1,22 @@
+# A project outside the tree, as a demanding user has it: strict warnings, ASan, its own copy of etcd's messages, and libkeel
+# inside a shared library. package_test.py builds it, and writes the file PAGES from the documentation.
+cmake_minimum_required(VERSION 3.25)
+project(consumer LANGUAGES CXX)
+add_compile_options(-Wall -Wextra -Werror -fsanitize=address)
+add_link_options(-fsanitize=address)
+if(KEEL_SOURCE)
+  include(FetchContent)
+  FetchContent_Declare(keel SOURCE_DIR ${KEEL_SOURCE})
+  FetchContent_MakeAvailable(keel)
+else()
+  find_package(Keel 0.1 REQUIRED)
+endif()
+find_package(Boost REQUIRED CONFIG)
+find_package(Protobuf REQUIRED)
+
+protobuf_generate_cpp(sources headers etcd.proto)
+add_library(plugin SHARED ${PAGES} recipes.cc ${sources})
+target_include_directories(plugin SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_link_libraries(plugin PRIVATE Keel::keel Boost::headers protobuf::libprotobuf)
+add_executable(host host.cc)
+target_link_libraries(host PRIVATE plugin)

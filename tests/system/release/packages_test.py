@@ -19,8 +19,6 @@ from tests.support.settings import ROOT
 from tests.system.release.clean_system import CleanSystem
 from tests.system.release.tools import RELEASE, TIMEOUT_S, make_release
 
-# The SDK needs the Boost of the release on which it was built.
-SDK_SUITE = "bookworm"
 EXPOSURE_MAX = 2.0
 SDK_TOOLS = "g++ cmake make pkg-config"
 
@@ -68,7 +66,7 @@ def system(request, later_packages):
         clean.bootstrap()
         shutil.copytree(RELEASE, clean.path("/srv/old"))
         shutil.copytree(later_packages, clean.path("/srv/new"))
-        clean.download(f"/srv/old/*.deb {SDK_TOOLS}" if clean.suite == SDK_SUITE else "/srv/old/keel-*.deb")
+        clean.download(f"/srv/old/*.deb {SDK_TOOLS}")
         clean.boot()
         yield clean
 
@@ -134,10 +132,7 @@ def test_the_service_serves_in_its_sandbox(system):
     assert exposure <= EXPOSURE_MAX, f"the exposure {exposure} is at most {EXPOSURE_MAX}"
 
 
-def test_a_program_builds_with_the_sdk_or_apt_refuses_another_boost(system):
-    if system.suite != SDK_SUITE:
-        assert "Depends: libboost1.81-dev" in system.run("! apt-get install --simulate /srv/old/libkeel-dev_*.deb 2>&1")
-        return
+def test_a_program_builds_with_the_sdk(system):
     blocks = dict(re.findall(r"^```(cpp|text) first\n(.*?)^```$", (ROOT / "docs" / "reference" / "sdk.md").read_text(), re.M | re.S))
     system.path("/srv/first.cc").write_text(blocks["cpp"])
     system.path("/srv/CMakeLists.txt").write_text(CMAKE_PROJECT)
@@ -168,7 +163,7 @@ def test_an_upgrade_of_the_leader_fails_no_write_and_keeps_the_flags(system):
     for writer in range(WRITERS):
         system.run(f"systemd-run --unit=writer-{writer} sh /srv/writer {writer}")
     wait_for_writes(system, 100)
-    system.run(f"apt-get install --yes /srv/new/{'*' if system.suite == SDK_SUITE else 'keel-*'}.deb")
+    system.run("apt-get install --yes /srv/new/*.deb")
     wait_until_healthy(system)
     wait_for_writes(system, 100)
     system.run("touch /srv/stop")

@@ -21,6 +21,8 @@
 
 namespace keel {
 
+// A piece of work that one role posts to another.
+using Task = OnceCallback<>;
 using TimerId = StrongId<struct TimerIdTag>;
 
 class Executor {

@@ -111,7 +111,4 @@ class OnceCallback {
   alignas(void*) std::byte storage_[kStorageBytes] = {};
 };
 
-// A piece of work that one role posts to another.
-using Task = OnceCallback<>;
-
 }  // namespace keel

@@ -1,5 +1,7 @@
 #include "keel/client.h"
 
+#include <tuple>
+
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 
@@ -11,7 +13,11 @@ Client::Client(Options options) : Client(std::make_unique<Dispatcher>(std::move(
 
 Client::Client(std::unique_ptr<Dispatcher> core) : Kv(View(core.get())), core_(std::move(core)) {}
 
-Client::~Client() = default;
+// A suspended coroutine may still hold a lock or a watch, and its io_context may end later than the
+// client. The closed dispatcher then stays until the process ends.
+Client::~Client() {
+  if (!core_->Close()) std::ignore = core_.release();
+}
 
 Status Client::status() const { return core_->status(); }
 
@@ -41,7 +47,7 @@ Status internal::CheckMayWait(const Dispatcher& core) {
       "itself: pass a completion token instead");
 }
 
-void internal::WaitFor(OnceCallback<Task> start) {
+void internal::WaitFor(OnceCallback<OnceCallback<>> start) {
   struct Waiting {
     Mutex mutex;
     ConditionVariable wake;

@@ -27,7 +27,9 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
   Dispatcher* const core;
   const LeaseId id;
   const std::shared_ptr<LossCallback> on_lost = std::make_shared<LossCallback>(core);
-  bool revokes = false;  // whether End() revokes the lease; used only by the owner's thread
+  // ---- the owner's thread ----
+  bool revokes = false;  // whether End() revokes the lease
+  Dispatcher::Pin pin = core->pin();
 
   // ---- any thread ----
   std::atomic<bool> ended = false;  // once set, no further renewal or callback starts
@@ -60,6 +62,7 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
     ended = true;
     core->Post([self = shared_from_this()] { self->Stop(); });
     on_lost->Close();
+    pin = nullptr;
   }
 
   void AwaitExpiry() {
@@ -182,8 +185,8 @@ Status Lease::End(std::optional<Milliseconds> timeout) {
     std::exchange(state_, nullptr)->End();
     return {};
   }
-  return AwaitUnlessOnIoThread(*state_->core,
-                               [&](Done<Status> done) { StartRevoke(timeout, std::move(done)); });
+  return AwaitRelease(*state_->core, /*is_destructor=*/timeout.has_value(),
+                      [&](Done<Status> done) { StartRevoke(timeout, std::move(done)); });
 }
 
 Operation Lease::StartRevoke(std::optional<Milliseconds> timeout, Done<Status> done) {

@@ -15,8 +15,10 @@ constexpr Method kTimeToLive{
 constexpr Method kLeases{
     .path = "/etcdserverpb.Lease/LeaseLeases", .retry = Retry::kRead, .length = Length::kLong};
 // A stream of requests and responses. With one of each, it works like a unary call. A renewal
-// changes no data, so it is repeated and hedged like a read.
-constexpr Method kKeepAlive{.path = "/etcdserverpb.Lease/LeaseKeepAlive", .retry = Retry::kRead};
+// changes no data, so it is repeated and hedged like a read. A client that is at its limits must
+// not lose its locks.
+constexpr Method kKeepAlive{
+    .path = "/etcdserverpb.Lease/LeaseKeepAlive", .retry = Retry::kRead, .by_client = true};
 
 Route ForLeases() { return {.kind = Route::Kind::kPreferLeader}; }
 int64_t Signed(LeaseId id) { return static_cast<int64_t>(id.value()); }

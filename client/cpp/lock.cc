@@ -38,16 +38,17 @@ class Lock::Holder {
   Holder(const Holder&) = delete;
   Holder& operator=(const Holder&) = delete;
   ~Holder() {
-    if (!is_released_) (void)Release(kReleaseTimeout);
+    if (!is_released_) (void)Release(/*is_destructor=*/true);
   }
 
   [[nodiscard]] Milliseconds timeout() const { return kv_.view().timeout; }
   [[nodiscard]] LossMonitor& monitor() const { return *monitor_; }
   [[nodiscard]] bool alive() const { return !monitor_->is_lost() && (!lease_ || lease_->alive()); }
 
-  Status Release(Milliseconds timeout) {
-    return AwaitUnlessOnIoThread(
-        *kv_.view().core, [&](Done<Status> done) { StartRelease(timeout, std::move(done)); });
+  Status Release(bool is_destructor) {
+    return AwaitRelease(*kv_.view().core, is_destructor, [&](Done<Status> done) {
+      StartRelease(is_destructor ? kReleaseTimeout : timeout(), std::move(done));
+    });
   }
 
   Operation StartRelease(Milliseconds timeout, Done<Status> done) {
@@ -68,6 +69,7 @@ class Lock::Holder {
 
  private:
   const Kv kv_;
+  const Dispatcher::Pin pin_ = kv_.view().core->pin();
   const std::string key_;
   std::optional<Lease> lease_;
   const std::shared_ptr<LossMonitor> monitor_;
@@ -98,7 +100,7 @@ void Lock::OnLost(std::function<void(const Status&)> on_lost) {
 
 Status Lock::Unlock() {
   const std::shared_ptr<Holder> holder = std::move(holder_);
-  return holder == nullptr ? Status() : holder->Release(holder->timeout());
+  return holder == nullptr ? Status() : holder->Release(/*is_destructor=*/false);
 }
 
 Operation Lock::StartUnlock(Holder* holder, Done<Status> done) {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/text.h"
 #include "client/cpp/core/steps.h"
 #include "client/cpp/live/worker.h"
 
@@ -21,6 +22,7 @@ using internal::TaskRun;
 using TaskRunner = std::function<void(const std::shared_ptr<TaskRun>&)>;
 
 constexpr std::chrono::hours kClaimWait{1};
+constexpr size_t kErrorBytesMax = 1000;
 
 SettleRequest SettlementOf(const std::string& queue, const StoredTask& task) {
   return {.queue = queue, .number = task.number, .claim = task.claim};
@@ -40,6 +42,7 @@ struct WorkerState {
   size_t slots = 0;
   // The kinds of error with which claims have failed since the last success.
   std::set<ErrorKind> reported;
+  Dispatcher::Pin pin = request.kv.view().core->pin();
 };
 
 // Claims and runs one task after the other.
@@ -114,7 +117,9 @@ class WorkerSlot final : public Steps {
     const bool lacks_space = ErrorKindOf(status) == ErrorKind::kNoSpace;
     settlement_.action =
         lacks_space ? SettleRequest::Action::kRelease : SettleRequest::Action::kFail;
-    settlement_.error = status.message();
+    // A long text could make the request too large.
+    settlement_.error = status.message().substr(0, kErrorBytesMax);
+    while (!IsUtf8(settlement_.error)) settlement_.error.pop_back();
     work().kv.StartCommit(
         Txn().Then(settlement_), Then([=, this](const Result<TxnResult>& failed) {
           if (!failed.ok()) worker_->Report("cannot fail " + name, failed.status());
@@ -125,6 +130,7 @@ class WorkerSlot final : public Steps {
   void End() {
     if (--worker_->slots != 0) return;
     worker_->run = nullptr;
+    worker_->pin = nullptr;
     worker_->done(Cancelled("the worker has stopped"));
   }
   [[nodiscard]] const internal::WorkRequest& work() const { return worker_->request; }

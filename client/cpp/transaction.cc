@@ -2,6 +2,7 @@
 #include "keel/transaction.h"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <random>
 
@@ -20,6 +21,12 @@ constexpr uint32_t kConflictsMax = 100;
 
 Status TransactionEndedError() {
   return FailedPrecondition("the transaction has been committed: begin a new one");
+}
+
+Status OverlapError() {
+  return FailedPrecondition(
+      "a transaction runs one operation at a time: wait for each before the next read or write, "
+      "and read several keys with GetMany()");
 }
 
 }  // namespace
@@ -46,6 +53,13 @@ struct Transaction::State {
     return DeadlineExceeded(std::move(words));
   }
 
+  // While an operation runs, the state belongs to the I/O thread. Any other use fails the
+  // transaction.
+  [[nodiscard]] bool Overlaps() {
+    const bool overlaps = is_busy;
+    if (overlaps) has_overlapped = true;
+    return overlaps;
+  }
   void Fail(Status status) {
     if (failure.ok()) failure = std::move(status);
   }
@@ -57,6 +71,7 @@ struct Transaction::State {
   // Continues a read, or the commit if `read` is null. Returns the next call, or else nothing and
   // sets `rows`.
   std::optional<Txn> Advance(const internal::ReadRequest* read, Rows* rows) {
+    if (has_overlapped && !is_committed) Fail(OverlapError());
     if (failure.ok() && read != nullptr && (is_committed || !read->ok())) {
       *rows = is_committed ? TransactionEndedError() : read->status();
       return std::nullopt;
@@ -123,6 +138,7 @@ struct Transaction::State {
   }
 
   Rows Run(const internal::ReadRequest* read) {
+    if (Overlaps()) return OverlapError();
     Rows rows = internal::ReadResult();
     while (std::optional<Txn> txn = Advance(read, &rows)) {
       OnReply(read != nullptr,
@@ -137,7 +153,10 @@ struct Transaction::State {
   // This is set for the transaction of a task, whose timeout applies to each call.
   const std::optional<SettleRequest> finish;
   const std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
+  const Dispatcher::Pin pin = view().core->pin();
   uint32_t conflicts = 0;
+  std::atomic<bool> is_busy = false;
+  std::atomic<bool> has_overlapped = false;
 
   // ---- the current attempt ----
   Workspace workspace;
@@ -153,26 +172,35 @@ class Transaction::AsyncRun final : public Steps {
       : Steps(state->view().core),
         state_(std::move(state)),
         read_(std::move(read)),
-        done_(std::move(done)) {}
+        done_(std::move(done)),
+        overlaps_(state_->is_busy.exchange(true)) {
+    if (overlaps_) state_->has_overlapped = true;
+  }
 
  private:
   void Begin() override {
+    if (overlaps_) return done_(OverlapError());
     Rows rows = internal::ReadResult();
     std::optional<Txn> txn = state_->Advance(read_.has_value() ? &*read_ : nullptr, &rows);
-    if (!txn.has_value()) return done_(std::move(rows));
+    if (!txn.has_value()) return End(std::move(rows));
     if (is_cancelled()) {
       state_->Fail(CancelledError());
-      return done_(state_->failure);
+      return End(state_->failure);
     }
     running_ = state_->Send(std::move(*txn), Then([this](const Result<TxnResult>& reply) {
                               state_->OnReply(read_.has_value(), reply);
                               Begin();
                             }));
   }
+  void End(Rows rows) {
+    state_->is_busy = false;
+    done_(std::move(rows));
+  }
 
   const std::shared_ptr<State> state_;
   const std::optional<internal::ReadRequest> read_;
   Done<Rows> done_;
+  const bool overlaps_;
 };
 
 std::vector<QueryRequest> internal::QueriesForKeys(std::vector<std::string> keys) {
@@ -220,7 +248,7 @@ Operation Transaction::StartRead(std::shared_ptr<State> state, internal::ReadReq
 }
 
 void Transaction::PutEncoded(std::string key, Result<std::string> value, Expiry expiry) {
-  if (!value.ok()) return state_->Fail(internal::NameKeyIn(value.status(), key));
+  if (!value.ok()) return (void)Log(internal::NameKeyIn(value.status(), key));
   if (expiry.ttl.has_value()) expiry.ttl = std::max(*expiry.ttl, Milliseconds(1));
   const bool keeps_expiry = !expiry.ttl.has_value() && expiry.expires_at_ms == 0 &&
                             expiry.lease.IsNone() && !expiry.never;
@@ -239,12 +267,14 @@ Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
 
 Number Transaction::Log(Result<Txn::Step> step) {
   Number number;
+  if (state_->Overlaps()) return number;
   state_->Fail(state_->is_committed ? TransactionEndedError() : step.status());
   if (state_->failure.ok()) state_->workspace.Log(std::move(*step), number);
   return number;
 }
 
 Result<uint32_t> Transaction::FindInsert(const Reference& reference) const {
+  if (state_->Overlaps()) return OverlapError();
   // A transaction that has failed has not listed its later inserts.
   KEEL_RETURN_IF_ERROR(state_->failure);
   if (const auto insert = state_->workspace.FindInsert(reference)) return *insert;

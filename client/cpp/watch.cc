@@ -43,7 +43,14 @@ uint64_t Watcher::reconnects() const { return state_->reconnects(); }
 Status Watcher::status() const { return state_->status(); }
 
 Operation Watcher::StartNext(const std::shared_ptr<State>& state, Done<Result<WatchBatch>> done) {
-  return state->StartNext(std::move(done));
+  return state->StartNext(std::nullopt, [done = std::move(done)](MaybeBatch next) mutable {
+    next.ok() ? done(std::move(**next)) : done(next.status());
+  });
+}
+
+Operation Watcher::StartNextFor(const std::shared_ptr<State>& state, Milliseconds timeout,
+                                Done<MaybeBatch> done) {
+  return state->StartNext(timeout, std::move(done));
 }
 
 Watcher::Iterator& Watcher::Iterator::operator++() {

@@ -9,6 +9,7 @@
 #include <deque>
 #include <thread>
 
+#include "base/executor.h"
 #include "base/mutex.h"
 #include "base/once_callback.h"
 

@@ -1,6 +1,7 @@
 #include "client/cpp/core/dispatcher.h"
 
 #include <algorithm>
+#include <future>
 #include <random>
 
 #include "base/check.h"
@@ -63,18 +64,33 @@ Dispatcher::Dispatcher(Options options)
 }
 
 Dispatcher::~Dispatcher() {
-  if (thread_.joinable()) {
-    KEEL_CHECK(std::this_thread::get_id() != thread_.get_id())
-        << "a Client must not be destroyed on its own I/O thread";
-    executor_->Post([this] {
-      CloseAll();
-      // An operation of several calls may need one more round to report its end.
-      executor_->Post([this] { executor_->Stop(); });
-    });
-    thread_.join();
-  } else {
+  executor_->Stop();
+  if (thread_.joinable()) thread_.join();
+}
+
+bool Dispatcher::Close() {
+  KEEL_CHECK(!IsCurrent()) << "a Client must not be destroyed on its own I/O thread";
+  // An operation of several calls needs some rounds to report its end. A callback that repeats its
+  // call after every error would never end.
+  constexpr int kRounds = 16;
+  std::promise<void> closed;
+  const std::future<void> end = closed.get_future();
+  executor_->Post([this, closed = std::move(closed)]() mutable {
     CloseAll();
-  }
+    AfterRounds(kRounds, [this, closed = std::move(closed)]() mutable {
+      if (!options_.own_thread) executor_->Stop();
+      closed.set_value();
+    });
+  });
+  if (options_.own_thread) end.wait();
+  while (end.wait_for(Milliseconds(0)) != std::future_status::ready) executor_->Run();
+  return pin_.use_count() == 1;
+}
+
+void Dispatcher::AfterRounds(int rounds, Task task) {
+  if (rounds == 0) return task();
+  executor_->Post(
+      [=, this, task = std::move(task)]() mutable { AfterRounds(rounds - 1, std::move(task)); });
 }
 
 void Dispatcher::CloseAll() {

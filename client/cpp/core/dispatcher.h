@@ -100,7 +100,14 @@ class Dispatcher {
   explicit Dispatcher(Options options);
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
+  // Requires that Close() has returned true.
   ~Dispatcher();
+
+  // Ends all calls with CANCELLED, and all later ones too. Returns false if a pin is still held.
+  [[nodiscard]] bool Close();
+  // An object holds a pin for as long as it may use the dispatcher without being asked to.
+  using Pin = std::shared_ptr<const void>;
+  [[nodiscard]] Pin pin() const { return pin_; }
 
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Status& status() const { return bad_options_; }
@@ -189,6 +196,7 @@ class Dispatcher {
 
   void OnMemberPicked(const Status& status);
   void CloseAll();
+  void AfterRounds(int rounds, Task task);
 
   const Options options_;
   const pid_t process_ = getpid();
@@ -200,6 +208,7 @@ class Dispatcher {
   std::atomic<size_t> operations_bytes_ = 0;
   std::atomic<uint64_t> known_outage_end_us_ = 0;
   bool closing_ = false;
+  const Pin pin_ = std::make_shared<bool>();
 
   // Submitted calls that the executor has not taken yet.
   Mutex inbox_mutex_;

@@ -19,10 +19,12 @@ inline constexpr Milliseconds kReleaseTimeout{1'000};
   return OutcomeUnknown(status.WithContext("the release is not confirmed yet"));
 }
 
-// On the I/O thread, a release goes on in the background.
+// On the I/O thread, a release goes on in the background. So does that of a destructor if the
+// program runs the event loop itself, because it may have stopped doing so.
 template <class Start>
-Status AwaitUnlessOnIoThread(const Dispatcher& core, Start start) {
-  if (!core.IsCurrent()) return internal::Await<Status>(core, start);
+Status AwaitRelease(const Dispatcher& core, bool is_destructor, Start start) {
+  if (!core.IsCurrent() && (core.options().own_thread || !is_destructor))
+    return internal::Await<Status>(core, start);
   start([](const Status& /*status*/) {});
   return {};
 }

@@ -91,7 +91,7 @@ class LockQueue final : public Steps {
       watcher_.reset();
       if (!watch_failure_.ok()) return Leave(watch_failure_);
       if (NextWait().count() != 0) return Poll();
-      Leave(DeadlineExceeded("others were before us in \"" + request_.name + "\" all the time"));
+      Leave(DeadlineExceeded("another client held \"" + request_.name + "\" until the timeout"));
     });
     watcher_.emplace(
         kv_, WatchRequest{.range = KeyRange::One(key), .start = as_of.Next(), .puts = false},

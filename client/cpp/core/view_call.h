@@ -20,6 +20,7 @@ struct Method {
   Length length = Length::kShort;
   Retry retry_without_session = Retry::kSafe;
   Milliseconds wait{0};  // see CallSpec::wait_us
+  bool by_client = false;
 };
 
 // Returns the view's own target if it has one.
@@ -40,6 +41,7 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .timeout_us = ToTimeoutUs(view.timeout),
                             .length = method.length,
                             .wait_us = ToUs(method.wait),
+                            .by_client = method.by_client,
                             .metadata = view.metadata,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {

@@ -279,7 +279,7 @@ bool Watcher::State::Deliver(WatchBatch batch) {
     return status().ok();
   }
   if (waiter_) {
-    Done<Result<WatchBatch>> waiter = std::move(waiter_);
+    Done<MaybeBatch> waiter = std::move(waiter_);
     lock.Unlock();
     waiter(std::move(batch));
     return true;
@@ -301,7 +301,7 @@ void Watcher::State::Advance(Revision next) {
 // ---- any thread ----
 
 void Watcher::State::End(const Status& status) {
-  Done<Result<WatchBatch>> waiter;
+  Done<MaybeBatch> waiter;
   {
     const MutexLock lock(&mutex_);
     if (ended_) return;
@@ -341,13 +341,24 @@ void Watcher::State::Resume() {
   if (stream_.channel != nullptr) stream_.channel->ResumeReads(stream_.call);
 }
 
-Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
+Operation Watcher::State::StartNext(std::optional<Milliseconds> timeout, Done<MaybeBatch> done) {
   MutexLock lock(&mutex_);
   if (batches_.empty() && !ended_ && !waiter_) {
-    waiter_ = std::move(done);
+    const auto time_out = [self = shared_from_this(), number = ++waiters_](const Status& early) {
+      MutexLock inner(&self->mutex_);
+      if (!early.ok() || number != self->waiters_ || !self->waiter_) return;
+      Done<MaybeBatch> waiter = std::move(self->waiter_);
+      inner.Unlock();
+      waiter(std::nullopt);
+    };
+    waiter_ = [timer = timeout ? core_->Pause(*timeout, time_out) : Operation(),
+               done = std::move(done)](MaybeBatch next) mutable {
+      timer.Cancel();
+      done(std::move(next));
+    };
     return {.instead = shared_from_this()};
   }
-  Result<WatchBatch> answer =
+  MaybeBatch answer =
       ended_ ? end_ : FailedPrecondition("another Next() of this watcher is still waiting");
   if (!batches_.empty()) answer = TakeFirst();
   lock.Unlock();
@@ -356,15 +367,11 @@ Operation Watcher::State::StartNext(Done<Result<WatchBatch>> done) {
   return {};
 }
 
+// The caller holds a mutex that the waiter takes, so End() runs in a later task.
 void Watcher::State::CancelOperation() {
-  Done<Result<WatchBatch>> waiter;
-  {
-    const MutexLock lock(&mutex_);
-    waiter = std::move(waiter_);
-  }
-  if (!waiter) return;
-  core_->executor().Post(
-      [waiter = std::move(waiter)]() mutable { waiter(Cancelled("the operation was cancelled")); });
+  core_->executor().Post([self = shared_from_this()] {
+    self->End(Cancelled("cancelling Next() has ended the watch: for a timeout, use NextFor()"));
+  });
 }
 
 Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {

@@ -28,9 +28,12 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   void Start();
   void End(const Status& status);
   // After this has returned, no callback runs, except one that made this call itself.
-  void CloseCallback() { on_batch_.Close(); }
+  void CloseCallback() {
+    on_batch_.Close();
+    pin_ = nullptr;
+  }
   void RequestProgress();
-  [[nodiscard]] Operation StartNext(Done<Result<WatchBatch>> done);
+  [[nodiscard]] Operation StartNext(std::optional<Milliseconds> timeout, Done<MaybeBatch> done);
   void CancelOperation() override;
   [[nodiscard]] Result<std::optional<WatchBatch>> WaitNext(const Milliseconds* timeout);
   // Waits until the watch is created.
@@ -71,6 +74,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   [[nodiscard]] WatchBatch TakeFirst() KEEL_REQUIRES(mutex_);
 
   Dispatcher* const core_;
+  Dispatcher::Pin pin_ = core_->pin();
   const uint64_t begun_us_;
   const std::string prefix_;
   const WatchRequest request_;
@@ -102,7 +106,8 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   std::deque<size_t> sizes_ KEEL_GUARDED_BY(mutex_);  // the sizes of batches_
   size_t bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   bool paused_ KEEL_GUARDED_BY(mutex_) = false;
-  Done<Result<WatchBatch>> waiter_ KEEL_GUARDED_BY(mutex_);
+  Done<MaybeBatch> waiter_ KEEL_GUARDED_BY(mutex_);
+  uint64_t waiters_ KEEL_GUARDED_BY(mutex_) = 0;  // counts them, so that a timer knows its own
   struct Creation {
     bool is_done = false;
     std::vector<Operation> waits;

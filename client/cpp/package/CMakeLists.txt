@@ -1,6 +1,6 @@
 # Keel::keel, the library for applications: position-independent code in one static library.
 #
-# A program may have its own version of Boost, and its own copy of etcd's messages. So the library
+# A program may have its own versions of Boost and nlohmann, and its own copy of etcd's messages. So the library
 # compiles its copies under other names, and its messages are "lite", which register no descriptors.
 # The component `sdk` installs it with its headers, a CMake package and a pkg-config file.
 include(CMakePackageConfigHelpers)
@@ -40,7 +40,7 @@ endforeach()
 set_source_files_properties(${root}client/cpp/fields.cc PROPERTIES UNITY_GROUP client_cpp_live)
 set_target_properties(keel PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
 foreach(name boost boost_asio_detail_posix_thread_function boost_asio_signal_handler
-             api authpb etcdserverpb mvccpb v3electionpb v3lockpb)
+             nlohmann api authpb etcdserverpb mvccpb v3electionpb v3lockpb)
   target_compile_definitions(keel PRIVATE ${name}=libkeel_${name})
 endforeach()
 # These parts of Boost compute the names of their headers, which would change too.
@@ -67,7 +67,10 @@ write_basic_package_version_file(KeelConfigVersion.cmake COMPATIBILITY SameMinor
 file(RELATIVE_PATH keel_pc_to_prefix /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
 configure_file(keel.pc.in keel.pc @ONLY)
 # An enclosing project installs its own programs, and not the SDK.
-set(sdk COMPONENT sdk EXCLUDE_FROM_ALL)
+set(sdk COMPONENT sdk)
+if(NOT CMAKE_SOURCE_DIR STREQUAL "${root}client/cpp")
+  list(APPEND sdk EXCLUDE_FROM_ALL)
+endif()
 install(TARGETS keel ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} ${sdk})
 install(DIRECTORY ${out}/include/keel DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} ${sdk})
 install(FILES ${out}/KeelConfig.cmake ${out}/KeelConfigVersion.cmake DESTINATION ${package} ${sdk})

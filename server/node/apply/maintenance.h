@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/executor.h"
 #include "base/once_callback.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/roles.h"

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/executor.h"
 #include "base/once_callback.h"
 #include "base/status.h"
 #include "raft/types.h"

@@ -198,6 +198,97 @@ TEST_F(Tokens, TheEndOfAClientEndsItsLongOperations) {
   EXPECT_TRUE(creation.ok() || creation.code() == Code::kCancelled) << creation;
 }
 
+TEST_F(Tokens, AContextMayOutliveTheClientOfItsCoroutines) {
+  auto other = std::make_unique<Client>(LiveOptions());
+  const Kv kv = other->WithPrefix(prefix_);
+  OrThrow(jobs_.Enqueue(kv_, 1));
+  const auto run = [&](const auto& /*task*/, Transaction& /*txn*/) -> asio::awaitable<void> {
+    const Lock lock = co_await Lock::Acquire(kv, "door", {.ttl = Seconds(600)}, kOrThrow);
+    Watcher watcher(kv, {.range = KeyRange::One("never")});
+    co_await kv.Put("is_waiting", "", kOrThrow);
+    co_await watcher.Next(kOrThrow);
+  };
+  std::optional<Status> end;
+  jobs_.Work(kv, run, StoreIn(&end));
+  RunUntil([&] { return kv_.Get("is_waiting").value().has_value(); });
+  other.reset();
+  context_.reset();
+  EXPECT_FALSE(end.has_value());
+}
+
+TEST_F(Tokens, TheEndOfAContextDestroysAHandlerThatOwnsALease) {
+  auto lease = std::make_shared<Lease>(Lease::Grant(kv_, {.ttl = Seconds(600)}).value());
+  OrThrow(kv_.Put("leased", "", {.lease = lease->id()}));
+  Watcher watcher(kv_, {.range = KeyRange::One("never")});
+  watcher.Next(asio::bind_executor(*context_, [owned = std::move(lease)](const auto& /*end*/) {}));
+  context_.reset();
+  RunUntil([&] { return !kv_.Get("leased").value().has_value(); });
+}
+
+TEST_F(Tokens, AClientWithoutAThreadEndsWhileNobodyRunsIt) {
+  const Lock held = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  std::optional<Status> end;
+  {
+    Options options = LiveOptions();
+    options.own_thread = false;
+    Client other(options);
+    std::optional<Lease> lease;
+    Lease::Grant(other, [&](Result<Lease> granted) { lease.emplace(*std::move(granted)); });
+    Lock::Acquire(other.WithPrefix(prefix_), "door", StoreIn(&end));
+    while (!lease.has_value() || CountLockKeys() < 2) other.RunReady();
+  }
+  context_->run();
+  EXPECT_EQ(end.value().code(), Code::kCancelled);
+}
+
+TEST_F(Tokens, ATransactionRefusesASecondOperationAtOnce) {
+  Options options = LiveOptions();
+  options.own_thread = false;  // so the first read cannot end early
+  Client other(options);
+  for (const bool is_write : {false, true}) {
+    Transaction txn(other.WithPrefix(prefix_));
+    std::vector<Code> ends;
+    const auto note = [&](const auto& read) { ends.push_back(read.status().code()); };
+    tallies_.Get(txn, 1, note);
+    is_write ? txn.Put("never", 1) : tallies_.Get(txn, 2, note);
+    while (ends.size() < (is_write ? 1U : 2U)) other.RunReady();
+    EXPECT_EQ(ends, std::vector(ends.size(), Code::kFailedPrecondition));
+    EXPECT_EQ(txn.Commit().code(), Code::kFailedPrecondition);
+  }
+}
+
+TEST_F(Tokens, ShortWaitsForAWatchLoseNoEvent) {
+  Watcher watcher(kv_, {.range = KeyRange::One("k")});
+  OrThrow(watcher.WaitUntilCreated(Seconds(600)));
+  EXPECT_FALSE(watcher.NextFor(Milliseconds(1), asio::use_future).get()->has_value());
+  for (int64_t version = 1; version <= 100; ++version) {
+    auto put = kv_.Put("k", "", asio::use_future);
+    std::optional<WatchBatch> batch;
+    while (!batch)
+      batch = watcher.NextFor(Milliseconds(version % 2), asio::use_future).get().value();
+    ASSERT_EQ(batch->events.at(0).kv.version, version);
+    OrThrow(put.get());
+  }
+}
+
+TEST_F(Tokens, AHugeErrorStillFailsItsTask) {
+  OrThrow(jobs_.Enqueue(kv_, 1));
+  std::string error;
+  const auto run = [&](const ClaimedTask<int>& task, Transaction& /*txn*/) {
+    error = task.error;
+    return task.attempts == 1 ? Unknown(std::string(3 << 20, 'x')) : Status();
+  };
+  Options options = LiveOptions();
+  options.on_worker_error = [](const Status& /*expected*/) {};
+  const Client quiet(options);
+  std::optional<Status> end;
+  jobs_.Work(quiet.WithPrefix(prefix_), run, {.claim = Seconds(600)}, StoreIn(&end));
+  RunUntil([&] { return !error.empty(); });
+  cancel_.emit(asio::cancellation_type::terminal);
+  RunUntil([&] { return end.has_value(); });
+  EXPECT_EQ(error, std::string(1000, 'x'));
+}
+
 TEST_F(Tokens, PagesAndTheStartOfAWatchTakeTokens) {
   Watcher watcher(kv_, {.range = KeyRange::Prefix("k")});
   OrThrow(watcher.WaitUntilCreated(Seconds(600), asio::use_future).get());

@@ -11,14 +11,19 @@ from tests.support.settings import ROOT
 
 pytestmark = pytest.mark.xdist_group("compile_errors")
 
-HEADER = """#include <keel/asio.h>
+HEADER = """#include <boost/asio/deferred.hpp>
+#include <keel/asio.h>
 #include <keel/keel.h>
 using namespace keel;
 using boost::asio::use_awaitable;
 struct Address { std::string city; };
 KEEL_JSON(Address, city)
-struct Order { std::string user; int cents = 0; bool is_paid = false; double weight = 0; Address address; };
-KEEL_JSON(Order, user, cents, is_paid, weight, address)
+enum class Haste { kLow, kHigh };
+template <class Json> void to_json(Json& json, Haste haste);
+struct Order { std::string user; int cents = 0; bool is_paid = false; double weight = 0; Address address; std::vector<Address> stops; Haste haste; };
+KEEL_JSON(Order, user, cents, is_paid, weight, address, stops)
+struct Task {};
+extern const Task is_not_ambiguous;
 struct Unlisted { int number = 0; };
 extern const Table<Order> orders;
 extern const Queue<Address> parcels;
@@ -31,6 +36,8 @@ WRONG_FIELDS = {
     "(void)Set(&Order::cents, 1.5)": WRONG_TYPE,
     '(void)Set(&Order::is_paid, "no")': WRONG_TYPE,
     "(void)Set(&Order::user, nullptr)": WRONG_TYPE,
+    "(void)Set(&Order::cents, Reference(1))": WRONG_TYPE,
+    "(void)OrderBy(&Order::haste)": "sorted alphabetically",
     "(void)Add(&Order::user, 1)": "needs an integer field",
     "(void)IndexOn(&Order::weight)": "can be indexed",
     '(void)Where(&Order::user, "ann").OrderBy(&Address::city)': OTHER_ROW,
@@ -44,6 +51,8 @@ WRONG_FIELDS = {
 DANGLING = {
     "Kv dangling = Client()": "deleted function",
     '(void)co_await kv.List(KeyRange::All()).Next(use_awaitable)': "rvalue|discards qualifiers",
+    '(void)co_await Watcher(kv, {.range = KeyRange::All()}).Next(use_awaitable)': "rvalue|discards qualifiers",
+    "auto once = orders.Delete(kv, 1, boost::asio::deferred); auto twice = once": "deleted function",
     '(void)co_await kv.Put({.key = "k", .value = "v"}, use_awaitable)': "no matching function",
 }
 # Only g++ 12 miscompiles these.
@@ -52,6 +61,7 @@ TEMPORARIES = (
     '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, kOrThrow)',
     '(void)co_await parcels.Enqueue(kv, {"Oslo"}, use_awaitable)',
     '(void)co_await orders.Update(kv, 1, Set(&Order::address, {"Oslo"}), use_awaitable)',
+    '(void)co_await orders.Update(kv, 1, Set(&Order::stops, std::vector<Address>(2, {"Oslo"})), use_awaitable)',
     "(void)co_await orders.Modify(kv, 1, [text](Order& order) { order.user = text; }, use_awaitable)",
     '(void)co_await Transact(kv, [text](Transaction& inner) { inner.Put("k", text); }, use_awaitable)',
     '(void)co_await parcels.Work(kv, [text](const auto&, Transaction& inner) { inner.Put("k", text); }, use_awaitable)',

@@ -418,13 +418,14 @@ boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher, boost::asio::io_
   co_return std::get<0>(first).status();
 }
 
-TEST_F(Live, AWaitForEventsCanBeCancelled) {
+// Otherwise a loop of such waits would lose the batches that arrive together with the timer.
+TEST_F(Live, CancellingAWaitForEventsEndsTheWatch) {
   Watcher watcher(client_.WithPrefix(prefix_), {.range = KeyRange::All()});
   boost::asio::io_context context;
   auto ended = co_spawn(context, WatchOrTimeOut(&watcher, &context), boost::asio::use_future);
   context.run();
   EXPECT_EQ(ended.get().code(), Code::kDeadlineExceeded);
-  EXPECT_TRUE(watcher.status().ok());
+  EXPECT_NE(watcher.status().message().find("use NextFor()"), std::string::npos);
 }
 
 TEST_F(Live, CallCanUseEveryMethodOfTheApi) {

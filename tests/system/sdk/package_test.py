@@ -146,6 +146,7 @@ def test_the_sdk_shares_no_header_and_no_symbol_of_boost_with_a_program(prefix):
     assert re.findall(r"boost/|nlohmann/|google/", included) == []
     symbols = run("nm", "--defined-only", "--extern-only", "--demangle", prefix / "lib" / "libkeel.a")
     assert set(re.findall(r"\w*boost::", symbols)) == {"libkeel_boost::"}
+    assert set(re.findall(r"\w*nlohmann::", symbols)) == {"libkeel_nlohmann::"}
 
 
 @pytest.mark.cluster(nodes=1)

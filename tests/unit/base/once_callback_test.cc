@@ -1,4 +1,5 @@
 #include "base/once_callback.h"
+#include "base/executor.h"
 
 #include <gtest/gtest.h>
 

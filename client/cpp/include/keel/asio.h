@@ -62,8 +62,10 @@ class AsioOperations final : public asio::execution_context::service {
 
  private:
   void shutdown() override {
-    const MutexLock lock(&mutex_);
-    for (const std::weak_ptr<Cancellable>& each : operations_) {
+    MutexLock lock(&mutex_);
+    const auto all = std::exchange(operations_, {});
+    lock.Unlock();
+    for (const std::weak_ptr<Cancellable>& each : all) {
       if (const auto operation = each.lock()) operation->CancelOperation();
     }
   }
@@ -142,12 +144,16 @@ class AsioOperation final : public Cancellable {
     const MutexLock lock(&mutex_);
     operation_.Cancel();
   }
-  // The context ends.
+  // The context ends. The handler may own a Lease, whose destructor waits for the I/O thread, and
+  // that thread may be waiting for the mutex.
   void CancelOperation() override {
-    const MutexLock lock(&mutex_);
-    std::exchange(operation_, {}).Cancel();
+    MutexLock lock(&mutex_);
+    const std::optional<Handler> handler = std::move(handler_);
+    const Operation operation = std::exchange(operation_, {});
     handler_.reset();
     executor_ = nullptr;
+    lock.Unlock();
+    operation.Cancel();
   }
 
   Mutex mutex_;

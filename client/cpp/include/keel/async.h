@@ -100,14 +100,14 @@ constexpr void CheckTemporary() {
 // itself.
 [[nodiscard]] Status CheckMayWait(const Dispatcher& core);
 // Calls `start` with a task, and waits until any thread has run that task.
-void WaitFor(OnceCallback<Task> start);
+void WaitFor(OnceCallback<OnceCallback<>> start);
 
 // Starts an operation and waits for its result. `start` takes a Done<Answer>.
 template <class Answer, class Start>
 Answer Await(const Dispatcher& core, Start&& start) {
   KEEL_RETURN_IF_ERROR(CheckMayWait(core));
   std::optional<Answer> answer;
-  WaitFor([&](Task wake) {
+  WaitFor([&](OnceCallback<> wake) {
     start(Done<Answer>([&answer, wake = std::move(wake)](Answer result) mutable {
       answer.emplace(std::move(result));
       wake();

@@ -6,11 +6,12 @@
 //
 // The constructor opens no connection and cannot fail. If the options are invalid, status() returns
 // the error at once, and every operation fails with it. A Client is a Kv (keel/kv.h), so it has the
-// operations on keys, and tables, locks and watches take it as their first argument. It must
-// outlive all of these, and any thread may use it.
+// operations on keys, and tables, locks and watches take it as their first argument. Any thread
+// may use it, and no operation may begin after it is gone.
 //
 // The destructor ends all running operations with CANCELLED and waits for the I/O thread. It must
-// not run on that thread, nor while another thread uses the client.
+// not run on that thread, nor while another thread uses the client. Destroy watchers, leases, locks
+// and transactions first: if one is left, it fails too, but the client's thread is never freed.
 #pragma once
 
 #include <memory>

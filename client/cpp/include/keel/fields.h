@@ -120,8 +120,9 @@ class JsonNode {
 template <class T>
 struct ForeignJson {
   static_assert(sizeof(T) == 0,
-                "Keel cannot store this type: list its fields with KEEL_JSON, or include "
-                "<keel/json.h> if nlohmann's library converts it, or specialise keel::Codec");
+                "Keel cannot store this type: list its fields with KEEL_JSON after the struct and "
+                "in its namespace, or include <keel/json.h> if nlohmann's library converts it. "
+                "Store a time as an integer or a string");
   static void Write(const T& value, JsonWriter* out);
   static T Read(const JsonNode& node);
 };
@@ -143,7 +144,7 @@ template <class T>
 concept Integer = std::integral<T> && !std::same_as<T, bool>;
 template <class T>
 concept Text = std::same_as<T, std::string> || std::same_as<T, std::string_view> ||
-               std::same_as<std::decay_t<const T>, const char*> || std::same_as<T, const char*>;
+               std::same_as<std::decay_t<const T>, const char*> || std::same_as<T, char*>;
 // nlohmann::json, or one of its variants.
 template <class T>
 concept JsonDocument = requires(T json) { json.is_discarded(); };

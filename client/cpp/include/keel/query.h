@@ -91,6 +91,13 @@ std::string NameOfIndexed(const Field& field) {
   return NameOf<T>(field);
 }
 
+template <class T, class Field>
+std::string NameOfOrdered(const Field& field) {
+  static_assert(!std::is_enum_v<FieldType<Field>> || NumberedEnum<FieldType<Field>>,
+                "this enum is stored by its names, so it would be sorted alphabetically");
+  return NameOfIndexed<T>(field);
+}
+
 // No value may change on its way into the field, as 1.5 would in an integer, or a text in a bool.
 template <class Type, class Value>
 consteval bool Fits(bool may_be_null) {
@@ -101,7 +108,7 @@ consteval bool Fits(bool may_be_null) {
   } else if constexpr (kIsOptional<Value>) {
     return may_be_null && Fits<Type, typename Value::value_type>(false);
   } else if constexpr (Integer<Type> || std::same_as<Type, Reference>) {
-    return Integer<Value> || std::same_as<Value, Reference>;
+    return Integer<Value> || (std::same_as<Value, Reference> && sizeof(Type) >= sizeof(int64_t));
   } else if constexpr (std::floating_point<Type>) {
     return Integer<Value> || std::floating_point<Value>;
   } else {
@@ -124,13 +131,21 @@ void WriteAs(const Value& value, JsonWriter* out) {
   }
 }
 
+template <class T>
+consteval bool MayHoldStruct() {
+  if constexpr (requires { typename T::value_type; } && !JsonDocument<T>) {
+    return MayHoldStruct<typename T::value_type>();
+  }
+  return std::is_aggregate_v<T> || JsonTuple<T>;
+}
+
 // Checks a value against its field. In a condition, null stands for a missing field.
 template <class Field, bool kIsCondition, class Given>
 JsonSource SourceFor(Given&& value) {
   using Value = std::remove_cvref_t<Given>;
   static_assert(Fits<FieldType<Field>, Value>(kIsCondition || kIsOptional<MemberOf<Field>>),
                 "the value does not have the type of its field");
-  if constexpr (std::is_aggregate_v<typename Unwrapped<Value>::type>) CheckTemporary<Given>();
+  if constexpr (MayHoldStruct<Value>()) CheckTemporary<Given>();
   return {&value, [](const void* from, JsonWriter* out) {
             WriteAs<FieldType<Field>>(*static_cast<const Value*>(from), out);
           }};
@@ -235,7 +250,7 @@ class Query : public internal::Typed<T, internal::QueryParts> {
   template <class Field>
   [[nodiscard]] Query OrderBy(Field field) const {
     Query query = *this;
-    query.parts_.OrderBy(internal::NameOfIndexed<T>(field));
+    query.parts_.OrderBy(internal::NameOfOrdered<T>(field));
     return query;
   }
   template <class Field, class Value>
@@ -281,7 +296,7 @@ class Query : public internal::Typed<T, internal::QueryParts> {
   template <class Field, class Value>
   [[nodiscard]] Query Bound(std::string QueryRequest::* bound, Field field, Value&& value) const {
     Query query = *this;
-    query.parts_.Bound(bound, internal::NameOfIndexed<T>(field),
+    query.parts_.Bound(bound, internal::NameOfOrdered<T>(field),
                        internal::SourceFor<Field, true>(std::forward<Value>(value)));
     return query;
   }
@@ -340,6 +355,8 @@ class RowUpdate : public internal::Typed<T, internal::UpdateParts> {
       if (std::cmp_greater(add.max.value_or(INT64_MAX), +Limits::max())) add.max = Limits::max();
     }
     RowUpdate update = *this;
+    if (!std::in_range<int64_t>(+delta))
+      update.parts_.status = InvalidArgument("the number to add is too large");
     update.parts_.request.add.push_back(std::move(add));
     return update;
   }

@@ -13,7 +13,8 @@
 // the same result, so transactions are serializable. After a conflict, Transact() runs the function
 // again. keel/table.h and keel/queue.h add tables and queues.
 //
-// One thread at a time may use a Transaction, for one operation at a time.
+// One thread at a time may use a Transaction. It fails if a read or a write begins before the
+// previous operation has ended.
 #pragma once
 
 #include <concepts>
@@ -221,7 +222,8 @@ class Transaction {
   Transaction(Kv kv, SettleRequest finish);
 
   // `decode` turns a ReadResult into a Result. With a token, the operation shares the state, so it
-  // may outlive the Transaction.
+  // may outlive the Transaction. It cannot be copied, because a second run would only repeat the
+  // answer of the first.
   template <class Decode, class Token>
   auto Read(internal::ReadRequest request, Decode decode, Token&& token) {
     using Answer = std::invoke_result_t<Decode&, const internal::ReadResult&>;
@@ -229,9 +231,9 @@ class Transaction {
       const Rows rows = ReadStored(request);
       return rows.ok() ? decode(*rows) : Answer(rows.status());
     } else {
-      auto start = [state = state_, decode,
+      auto start = [state = std::make_unique<std::shared_ptr<State>>(state_), decode,
                     request = std::move(request)](Done<Answer> done) mutable {
-        return StartRead(state, std::move(request),
+        return StartRead(std::move(*state), std::move(request),
                          [decode, done = std::move(done)](const Rows& rows) mutable {
                            done(rows.ok() ? decode(*rows) : Answer(rows.status()));
                          });
@@ -247,12 +249,14 @@ class Transaction {
       Status status = CommitNow();
       return status.ok() ? value() : Answer(std::move(status));
     } else {
-      const auto start = [state = state_, value](Done<Answer> done) {
-        return StartCommit(state, [value, done = std::move(done)](Status status) mutable {
-          done(status.ok() ? value() : Answer(std::move(status)));
-        });
+      auto start = [state = std::make_unique<std::shared_ptr<State>>(state_),
+                    value](Done<Answer> done) {
+        return StartCommit(std::move(*state),
+                           [value, done = std::move(done)](Status status) mutable {
+                             done(status.ok() ? value() : Answer(std::move(status)));
+                           });
       };
-      return internal::Initiate<Answer>(start, std::forward<Token>(token));
+      return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
     }
   }
   [[nodiscard]] const Dispatcher& core() const;

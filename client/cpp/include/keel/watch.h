@@ -84,9 +84,12 @@ class Watcher {
 
   // Waits for the next batch. After a failure or Cancel() it always returns that failure. Must not
   // be called if `on_batch` is set.
+  //
+  // Cancelling the operation ends the watch, because whoever cancels, such as `Next() || timer`,
+  // would drop a batch that arrives at that moment. For a timeout, use NextFor().
   Result<WatchBatch> Next();
   template <class Token>
-  auto Next(Token&& token) {
+  auto Next(Token&& token) & {
     return internal::Initiate<Result<WatchBatch>>(
         [state = state_](Done<Result<WatchBatch>> done) {
           return StartNext(state, std::move(done));
@@ -94,13 +97,22 @@ class Watcher {
         std::forward<Token>(token));
   }
   // Like Next(), but returns nothing if no batch arrives within the timeout.
-  [[nodiscard]] Result<std::optional<WatchBatch>> NextFor(Milliseconds timeout);
+  using MaybeBatch = Result<std::optional<WatchBatch>>;
+  [[nodiscard]] MaybeBatch NextFor(Milliseconds timeout);
+  template <class Token>
+  auto NextFor(Milliseconds timeout, Token&& token) & {
+    return internal::Initiate<MaybeBatch>(
+        [state = state_, timeout](Done<MaybeBatch> done) {
+          return StartNextFor(state, timeout, std::move(done));
+        },
+        std::forward<Token>(token));
+  }
 
   // Waits until the server has created the watch, or returns the error that prevents it. The watch
   // delivers every change that happens after that, even without a `start`.
   Status WaitUntilCreated(Milliseconds timeout);
   template <class Token>
-  auto WaitUntilCreated(Milliseconds timeout, Token&& token) {
+  auto WaitUntilCreated(Milliseconds timeout, Token&& token) & {
     return internal::Initiate<Status>(
         [state = state_, timeout](Done<Status> done) {
           return StartWait(state, timeout, std::move(done));
@@ -151,6 +163,8 @@ class Watcher {
  private:
   struct State;
   static Operation StartNext(const std::shared_ptr<State>& state, Done<Result<WatchBatch>> done);
+  static Operation StartNextFor(const std::shared_ptr<State>& state, Milliseconds timeout,
+                                Done<MaybeBatch> done);
   static Operation StartWait(const std::shared_ptr<State>& state, Milliseconds timeout,
                              Done<Status> done);
 

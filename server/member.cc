@@ -210,12 +210,13 @@ void Member::RunNode() {
   const auto on_taken = [inbox = inbox_, why = IdIsTaken(config_.data_dir)] {
     inbox->Put({Event::Kind::kFailed, why});
   };
-  registration_ = std::make_unique<node::MemberRegistration>(
-      node::MemberRegistration::Options{.node = node_.get(),
-                                        .role = threads_->core.executor(),
-                                        .self = MemberInfoOf(config_),
-                                        .priority = config_.leader_priority,
-                                        .on_taken = on_taken});
+  registration_ = std::make_unique<node::MemberRegistration>(node::MemberRegistration::Options{
+      .node = node_.get(),
+      .role = threads_->core.executor(),
+      .self = MemberInfoOf(config_),
+      .has_moved = config_.repairs.moved_hosts.contains(config_.name),
+      .priority = config_.leader_priority,
+      .on_taken = on_taken});
   registration_->Start();
   if (config_.has_own_cas()) {
     KeepEndpointsFile(node_.get(), threads_->pool.executor(), config_.data_dir + "/endpoints");
@@ -223,7 +224,8 @@ void Member::RunNode() {
 }
 
 Status Member::StartArchive() {
-  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
+  KEEL_RETURN_IF_ERROR(
+      archive_.Start(node_.get(), std::bind_front(&PeerPort::is_replaced, peers_.get())));
   archive_probe_.Start({.clock = &clock_,
                         .executor = threads_->archive_probe.executor(),
                         .disk = directory_.disk(),
@@ -325,6 +327,7 @@ Status Member::Stop() {
   archive_.Flush();  // the last member of a cluster is still its leader
   Status stopped = StopNode();
   if (clients_ != nullptr) clients_->Close();
+  needs_operator_ = needs_operator_ || peers_->is_removed();
   peers_->Leave();
   StopThreads();
   ReleaseParts();

@@ -47,7 +47,7 @@ class Member {
 
   // Returns CANCELLED if a signal arrived first.
   [[nodiscard]] Status Start();
-  // Returns whether Start() has failed, and a service manager must not try again.
+  // Returns whether the member has failed, and a service manager must not start it again.
   [[nodiscard]] bool needs_operator() const { return needs_operator_; }
   // Stops everything that Start() has started. Returns an error if something could not be made
   // durable.

@@ -149,7 +149,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   jumps.Save(&batch);
   state.chain_hash = 0;
   KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(engine));
-  settings.ForgetArchiveAddress();
+  if (!options.keeps_archive) settings.ForgetArchiveAddress();
   if (options.is_read_only)
     (void)settings.Apply({{{Setting::kReadOnly, SettingAction::kSet, "true"}}});
   settings.Save(&batch);

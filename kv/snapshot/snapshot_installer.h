@@ -72,6 +72,7 @@ struct RestoreOptions {
   std::string membership;
   ArchiveRecord catalogue = {};  // replaces that of the old cluster's archive
   bool is_read_only = false;     // false: the setting stays as it is
+  bool keeps_archive = false;
 };
 // Deletes sessions, outcomes, alarms, the old membership and a standby's state.
 Status MakeRestored(Engine* engine, const RestoreOptions& options);

@@ -1,5 +1,7 @@
 #include "net/io/url.h"
 
+#include <algorithm>
+#include <cctype>
 #include <optional>
 #include <string>
 
@@ -14,6 +16,13 @@ constexpr size_t kUrlBytesShownMax = 200;
 
 std::string Shown(std::string_view text) {
   return text.empty() ? "\"\"" : ToPrintable(text, kUrlBytesShownMax);
+}
+
+// A URL comes from other members too, and ends up in files of flags and in printed commands.
+bool IsPlain(std::string_view text, std::string_view marks) {
+  return !text.empty() && std::ranges::all_of(text, [marks](char c) {
+    return std::isalnum(static_cast<unsigned char>(c)) != 0 || marks.find(c) != marks.npos;
+  });
 }
 
 Result<uint16_t> ParsePort(std::string_view port, std::string_view url, bool allows_zero) {
@@ -42,7 +51,7 @@ Result<Address> ParseHostAndPort(std::string_view text, std::string_view url,
   std::string_view host = has_port ? text.substr(0, last) : text;
   const bool has_brackets = host.starts_with('[') && host.ends_with(']');
   if (has_brackets) host = host.substr(1, host.size() - 2);
-  if (host.empty() || host.find_first_of(has_brackets ? "[]/@ " : "[]:/@ ") != host.npos) {
+  if (!IsPlain(host, has_brackets ? "._-:%" : "._-")) {
     return InvalidArgument("invalid host in " + Shown(url) + ": want " + wanted +
                            ", with an IPv6 address in brackets");
   }

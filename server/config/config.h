@@ -54,8 +54,12 @@ struct Config {
   // ---- the cluster ----
   bool joins = false;  // --initial-cluster-state existing
   std::string token;
-  bool force_new_cluster = false;
-  std::optional<raft::Position> void_entry;
+  struct Repairs {
+    bool force_new_cluster = false;
+    std::optional<raft::Position> void_entry;
+    std::map<std::string, std::string> moved_hosts = {};  // by the name of the member
+  };
+  Repairs repairs;
   uint64_t heartbeat_ms = 0;
   uint64_t election_ms = 0;
   uint64_t election_ms_min = 0;

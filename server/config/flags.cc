@@ -105,6 +105,9 @@ DEFINE_bool(force_new_cluster, false,
             "Cluster: After the loss of a majority, make this member the only one of a new "
             "cluster, with its data; it does nothing if the last start had it too.");
 DEFINE_string(
+    moved_members, "",
+    "Cluster: New hosts of members whose addresses have changed, as NAME=HOST,NAME=HOST.");
+DEFINE_string(
     void_entry, "",
     "Cluster: Log entry, as INDEX:TERM, that stops the members and that none has applied; "
     "it then fails instead (docs/reference/recovery.md).");
@@ -439,8 +442,7 @@ Result<Config> MakeConfig() {
       .insecure = FLAGS_insecure,
       .joins = FLAGS_initial_cluster_state == "existing",
       .token = FLAGS_initial_cluster_token,
-      .force_new_cluster = FLAGS_force_new_cluster,
-      .void_entry = ParseEntry(FLAGS_void_entry),
+      .repairs = {FLAGS_force_new_cluster, ParseEntry(FLAGS_void_entry)},
       .heartbeat_ms = FLAGS_heartbeat_interval,
       .election_ms = FLAGS_election_timeout,
       .election_ms_min = FLAGS_election_timeout_min != 0 ? FLAGS_election_timeout_min
@@ -476,6 +478,7 @@ Result<Config> MakeConfig() {
       .log_outputs = SplitList(FLAGS_log_outputs),
       .extensive_metrics = FLAGS_metrics == "extensive",
   };
+  KEEL_ASSIGN_OR_RETURN(config.repairs.moved_hosts, node::ParseMovedMembers(FLAGS_moved_members));
   KEEL_RETURN_IF_ERROR(SetTls(&config));
   KEEL_RETURN_IF_ERROR(SetTracing(&config));
   KEEL_RETURN_IF_ERROR(CheckElectionTimeout());

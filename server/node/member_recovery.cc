@@ -232,8 +232,8 @@ Status MemberRecovery::DecideToForce() {
 }
 
 // The member's record is saved first, atomically: a crash before that changes nothing, and after it
-// the next start continues here. The new cluster id makes the old members refuse this one;
-// otherwise their leader could overwrite its log.
+// the next start continues here. The new cluster id, which comes last, makes the old members refuse
+// this one; otherwise their leader could overwrite its log.
 //
 // The entry that makes this member the only voter is appended to the whole log. Entries that it
 // does not know to be committed may have been acknowledged to a client, so they are kept.
@@ -252,7 +252,6 @@ Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
     KEEL_RETURN_IF_ERROR(
         CheckClusterIsLost({std::make_shared<raft::Config>(config), NewestMembership(at_base)}));
     record.phase = MemberPhase::kForced;
-    record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, options_.raft.boot));
     KEEL_RETURN_IF_ERROR(files_->Save(record));
   }
   if (!is_alone) {
@@ -266,6 +265,7 @@ Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
     KEEL_RETURN_IF_ERROR(reader_->OnEntry(entry));
   }
   record.phase = MemberPhase::kMember;
+  record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, options_.raft.boot));
   return files_->Save(record);
 }
 
@@ -316,7 +316,11 @@ Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
   const MemberInfo* info = membership.Find(self);
   MemberInfo voter = info == nullptr ? MemberInfo{.id = self} : *info;
   voter.is_read_replica = false;
-  return Membership({voter}, membership.version());
+  std::set<uint64_t> replaced = membership.replaced();
+  if (files_->record().cluster_id != 0) replaced.insert(files_->record().cluster_id);
+  Membership alone({voter}, membership.version());
+  alone.set_replaced(std::move(replaced));
+  return alone;
 }
 
 }  // namespace

@@ -26,12 +26,14 @@ void MemberRegistration::Poll() {
   // a change.
   if (known == nullptr || status.leader.IsNone()) return PollLater();
   if (is_saved && known->name == options_.self.name &&
-      known->client_urls == options_.self.client_urls) {
+      known->client_urls == options_.self.client_urls &&
+      (!options_.has_moved || known->peer_urls == options_.self.peer_urls)) {
     done_ = true;
     return PublishPriority(status);
   }
   MemberInfo self = *known;
   self.peer_urls.clear();  // only operators change them, and this member may be behind
+  if (options_.has_moved) self.peer_urls = options_.self.peer_urls;
   self.name = options_.self.name;
   self.reserved_name.clear();
   self.client_urls = options_.self.client_urls;

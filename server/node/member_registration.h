@@ -19,7 +19,8 @@ class MemberRegistration {
   struct Options {
     Node* node = nullptr;
     Executor* role = nullptr;  // the executor of the node role
-    MemberInfo self;           // only its name and client URLs are used
+    MemberInfo self;           // only its name and URLs are used
+    bool has_moved = false;    // true: its peer URLs replace those in the membership
     uint32_t priority = 1;
     uint64_t retry_us = 200'000;
     // Called if another process has claimed this member's id. This member must stop.

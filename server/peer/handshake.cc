@@ -51,6 +51,7 @@ std::string EncodeHelloReply(const HelloReply& hello_reply) {
   message.set_refusal(static_cast<uint32_t>(hello_reply.refusal));
   message.set_reason(hello_reply.reason);
   message.set_boot(hello_reply.boot.value());
+  message.set_replaced_by(hello_reply.replaced_by);
   return message.SerializeAsString();
 }
 
@@ -63,7 +64,8 @@ std::optional<HelloReply> DecodeHelloReply(std::string_view bytes) {
   if (message.refusal() > static_cast<uint32_t>(kRefusalLast)) return std::nullopt;
   return HelloReply{.refusal = static_cast<Refusal>(message.refusal()),
                     .reason = message.reason(),
-                    .boot = raft::BootId(message.boot())};
+                    .boot = raft::BootId(message.boot()),
+                    .replaced_by = message.replaced_by()};
 }
 
 void HandshakeChecker::SetMembers(std::shared_ptr<const node::Membership> members,
@@ -93,6 +95,12 @@ HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
                                          std::to_string(hello.version_min) + " to " +
                                          std::to_string(hello.version_max) +
                                          ": upgrade Keel by one minor version at a time");
+  }
+  if (members_ != nullptr && members_->replaced().contains(hello.cluster_id)) {
+    return {.refusal = Refusal::kCluster,
+            .reason = "the cluster " + HexNumber(self_.cluster_id) + " has replaced " +
+                      HexNumber(hello.cluster_id) + ": stop the old members",
+            .replaced_by = self_.cluster_id};
   }
   if (hello.cluster_id != self_.cluster_id) {
     return refuse(Refusal::kCluster, "this is cluster " + HexNumber(self_.cluster_id) + ", not " +

@@ -53,6 +53,8 @@ struct HelloReply {
   Refusal refusal = Refusal::kNone;
   std::string reason;      // a text for people; empty if the peer is accepted
   raft::BootId boot = {};  // the start number of the process that accepts
+  // With kCluster: the id of this cluster, if it has taken the place of the peer's.
+  uint64_t replaced_by = 0;
 
   friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };

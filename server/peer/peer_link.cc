@@ -125,8 +125,10 @@ void PeerLink::OnConnect(net::Dialer::Outcome outcome) {
                                  .queue = &queue_,
                                  .on_accepted = [this] { OnAccepted(); },
                                  .on_refused =
-                                     [this](const HelloReply& hello_reply) {
+                                     [this](HelloReply hello_reply) {
                                        is_rejected_ = true;
+                                       // Only a certificate proves who says so.
+                                       if (!has_tls_) hello_reply.replaced_by = 0;
                                        environment_.on_rejected(hello_reply);
                                      },
                                  .on_pong = environment_.on_pong},

@@ -17,6 +17,19 @@ namespace {
 
 constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
+std::vector<net::Address> AddressesOf(NodeId peer, const std::vector<std::string>& urls) {
+  std::vector<net::Address> addresses;
+  for (const std::string& url : urls) {
+    const Result<net::Address> address = net::ParseUrl(url);
+    if (address.ok()) {
+      addresses.push_back(*address);
+      continue;
+    }
+    KEEL_LOG(kError, "peer_url_invalid").Id("peer", peer).Text("error", address.status().message());
+  }
+  return addresses;
+}
+
 }  // namespace
 
 struct PeerTransport::Peer {
@@ -195,18 +208,7 @@ PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Traffic tr
 }
 
 void PeerTransport::SetAddresses(Peer* peer, const std::vector<std::string>& urls) {
-  std::vector<net::Address> addresses;
-  for (const std::string& url : urls) {
-    Result<net::Address> address = net::ParseUrl(url);
-    if (address.ok()) {
-      addresses.push_back(std::move(*address));
-    } else {
-      KEEL_LOG(kError, "peer_url_invalid")
-          .Id("peer", peer->id)
-          .Word("url", url)
-          .Text("error", address.status().message());
-    }
-  }
+  std::vector<net::Address> addresses = AddressesOf(peer->id, urls);
   peer->urgent->SetAddresses(addresses);
   peer->bulk->SetAddresses(std::move(addresses));
 }
@@ -288,6 +290,8 @@ void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
 }
 
 void PeerTransport::OnRejected(Peer* peer, node::Traffic traffic, const HelloReply& hello_reply) {
+  if (hello_reply.replaced_by != 0 && environment_.on_replaced)
+    environment_.on_replaced(hello_reply.replaced_by);
   if (std::exchange(peer->last_refusal, hello_reply.refusal) == hello_reply.refusal) return;
   if (hello_reply.refusal == Refusal::kNotReady) return;
   KEEL_LOG(kWarning, LinkEvent("peer_refused_connection", peer->id, traffic))
@@ -377,6 +381,10 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   if (hello_reply.refusal != Refusal::kNone) {
     ++refused_;
     constexpr size_t kEarlyCallersMax = 8;
+    if (hello_reply.replaced_by != 0 && !hello.peer_urls.empty()) {
+      if (old_calls_us_.size() > raft::Config::kMembersMax) old_calls_us_.clear();
+      old_calls_us_[hello.peer_urls.front()] = environment_.clock->MonotonicUs();
+    }
     if (hello_reply.refusal != Refusal::kNotReady) {
       LogRefusal(hello, incoming_[number].address, hello_reply);
     } else if (early_callers_.size() < kEarlyCallersMax &&
@@ -474,16 +482,11 @@ void PeerTransport::Probe(const node::MemberInfo& peer,
   const uint64_t number = next_identity_probe_++;
   auto probe = std::make_unique<IdentityProbe>();
   probe->done = std::move(done);
-  std::vector<net::Address> addresses;
-  for (const std::string& url : peer.peer_urls) {
-    Result<net::Address> address = net::ParseUrl(url);
-    if (address.ok()) addresses.push_back(std::move(*address));
-  }
   probe->session = std::make_unique<peers::IdentityProbe>(peers::IdentityProbe::Options{
       .dialing = DialingEnvironment(),
       .clock = environment_.clock,
       .receive_buffer = receive_buffer_,
-      .addresses = std::move(addresses),
+      .addresses = AddressesOf(peer.id, peer.peer_urls),
       .timeout_us = options_.identity_timeout_us,
       .done = [this, number](Result<node::MemberDescription> answer) {
         executor_->Post(alive_.Guard([this, number, answer = std::move(answer)]() mutable {

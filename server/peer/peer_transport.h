@@ -77,6 +77,9 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
     std::function<Index()> commit;
     // Called when another member reports that this one was removed from the cluster.
     std::function<void(const std::string& reason)> on_removed;
+    // Called each time that a member of another cluster reports, over TLS, that it has replaced
+    // this one. May be null.
+    std::function<void(uint64_t cluster_id)> on_replaced;
   };
   // Starts to listen at once.
   [[nodiscard]] static Result<std::unique_ptr<PeerTransport>> Start(TransportOptions options,
@@ -103,6 +106,10 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   // Some of the members that have called before Join(), and so expect a member at this address.
   [[nodiscard]] const std::vector<node::MemberInfo>& early_callers() const {
     return early_callers_;
+  }
+  // When each member of a replaced cluster has last called, by its first peer URL.
+  [[nodiscard]] const std::map<std::string, uint64_t>& old_calls_us() const {
+    return old_calls_us_;
   }
   // The actual addresses on which it listens.
   [[nodiscard]] std::vector<net::Address> addresses() const;
@@ -159,6 +166,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   uint64_t next_identity_probe_ = 1;
   uint64_t refused_ = 0;
   std::vector<node::MemberInfo> early_callers_;
+  std::map<std::string, uint64_t> old_calls_us_;
   LogThrottle tls_failures_;
   LogThrottle protocol_errors_;
   net::LifetimeToken alive_;

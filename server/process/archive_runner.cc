@@ -60,7 +60,8 @@ void LogArchiveEvent(bool is_error, const LogEvent& event) {
 // An archiver with its threads, for one state of the settings.
 class ArchiveRunner::Instance {
  public:
-  explicit Instance(ArchiveRunner* runner) : runner_(runner), source_(runner->node_) {
+  explicit Instance(ArchiveRunner* runner)
+      : runner_(runner), source_(runner->node_, runner->is_replaced_) {
     // After the end of an archive, the cluster may still have to say so at its address.
     if (address().empty() && runner->node_->view()->archive()->catalogue().serial == 0) return;
     opened_ = Open();
@@ -224,7 +225,8 @@ ArchiveRunner::ArchiveRunner(const Config& config, FileSystem* disk, const Clock
 
 ArchiveRunner::~ArchiveRunner() { Stop(); }
 
-Status ArchiveRunner::Start(node::Node* node) {
+Status ArchiveRunner::Start(node::Node* node, std::function<bool()> is_replaced) {
+  is_replaced_ = std::move(is_replaced);
   if (!config_.archive_key_file.empty()) {
     const Result<std::string> read = ReadKeyFile(disk_, config_.archive_key_file);
     if (!read.ok()) return read.status().WithContext("--archive-key-file");

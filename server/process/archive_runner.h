@@ -5,6 +5,7 @@
 // runner. After Start(), any thread may call the other methods.
 #pragma once
 
+#include <functional>
 #include <future>
 #include <memory>
 #include <string>
@@ -30,7 +31,7 @@ class ArchiveRunner {
   ArchiveRunner(const ArchiveRunner&) = delete;
   ArchiveRunner& operator=(const ArchiveRunner&) = delete;
 
-  [[nodiscard]] Status Start(node::Node* node);
+  [[nodiscard]] Status Start(node::Node* node, std::function<bool()> is_replaced = nullptr);
   // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
   // members loses nothing.
   void Flush();
@@ -58,6 +59,7 @@ class ArchiveRunner {
   FileSystem* const disk_;
   const Clock* const clock_;
   node::Node* node_ = nullptr;
+  std::function<bool()> is_replaced_;  // see NodeArchiveSource
   std::string key_;
   bool has_flush_failed_ = false;
   mutable Mutex mutex_;

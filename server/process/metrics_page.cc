@@ -1,6 +1,7 @@
 #include "server/process/metrics_page.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <iterator>
 #include <map>
 #include <string>
@@ -21,6 +22,22 @@ namespace keel::server {
 namespace {
 
 using PageKind = metrics::Page::Kind;
+
+// These two things are meant for the day on which this host is lost, so they belong elsewhere.
+void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::Page* page) {
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  const fs::path folder = fs::path(config.client_tls.trusted_ca_file).parent_path().parent_path();
+  page->Add({"keel_recovery_key_on_host", "1 if recovery.key is still beside --ca-dir."},
+            config.has_own_cas() && fs::exists(folder / "recovery.key", ignored) ? 1 : 0);
+  const std::string archive(settings.TextOr(kv::Setting::kArchive, ""));
+  const auto resolve = [&](const std::string& path) {
+    return (fs::weakly_canonical(path, ignored) / "").string();
+  };
+  page->Add(
+      {"keel_archive_in_data_dir", "1 if the archive is inside this member's data directory."},
+      archive.starts_with('/') && resolve(archive).starts_with(resolve(config.data_dir)) ? 1 : 0);
+}
 
 void AddCounter(metrics::Page* page, const std::string& name, const char* help, uint64_t value) {
   page->Add({name, help, PageKind::kCounter}, static_cast<double>(value));
@@ -240,6 +257,12 @@ void MetricsPage::AddPeers(metrics::Page* page) const {
   page->Add({"keel_peer_refused_total", "Refused incoming connections from other members.",
              PageKind::kCounter},
             static_cast<double>(sources_.transport->refused_count()));
+  for (const auto& [url, called_us] : sources_.transport->old_calls_us()) {
+    page->Add({"keel_old_member_call_age_seconds",
+               "Time since the last call of a member of a cluster that this one has replaced."},
+              static_cast<double>(sources_.clock->MonotonicUs() - called_us) / kUsPerSecond,
+              {{"url", url}});
+  }
   AddSnapshots(page);
 }
 
@@ -288,6 +311,7 @@ void MetricsPage::AddLimits(metrics::Page* page) const {
 void MetricsPage::AddShared(metrics::Page* page) const {
   AddArchiveMetrics(config_, *sources_.archive, *sources_.node->view(), page);
   AddOverriddenFlags(config_, sources_.node->view()->settings(), page);
+  AddMisplaced(config_, sources_.node->view()->settings(), page);
   sources_.tls->AddTo(page);
   sources_.maintenance->AddTo(page);
   sources_.start_monitor->AddTo(page);

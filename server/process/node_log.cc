@@ -20,7 +20,7 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
         .Id("cluster", status.cluster_id)
         .Id("previous", record.cluster_id)
         .Text("reason", "--force-new-cluster has removed all other members");
-  } else if (config.force_new_cluster) {
+  } else if (config.repairs.force_new_cluster) {
     KEEL_LOG(kWarning, "flag_note")
         .Text("note",
               "--force-new-cluster has changed nothing, because the last start had it too, or this "
@@ -28,8 +28,9 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
                   config.data_dir + "/forced and restart");
   }
   LogDamagedMember(status);
-  if (config.void_entry.has_value() && std::ranges::count(record.voided, *config.void_entry) == 0) {
-    LogVoidRequested(*config.void_entry);
+  if (config.repairs.void_entry.has_value() &&
+      std::ranges::count(record.voided, *config.repairs.void_entry) == 0) {
+    LogVoidRequested(*config.repairs.void_entry);
   }
 }
 

@@ -1,13 +1,36 @@
 #include "server/process/peer_port.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "base/numbers.h"
 #include "base/run_on.h"
 #include "net/io/system_network.h"
+#include "net/io/url.h"
 #include "server/log/log.h"
 #include "server/process/start/lost_cluster.h"
 
 namespace keel::server {
+
+namespace {
+
+constexpr uint64_t kFenceRetryUs = 10'000;
+
+// The listed URLs stay, because the flag may be older than they are.
+node::Membership AddMovedUrls(node::Membership members, const Config& config) {
+  for (node::MemberInfo member : std::vector(members.members())) {
+    const auto moved = config.repairs.moved_hosts.find(member.name);
+    if (moved == config.repairs.moved_hosts.end() || member.peer_urls.empty()) continue;
+    const Result<net::Address> old = net::ParseUrl(member.peer_urls.front());
+    if (!old.ok() || !old->path.empty() || old->host == moved->second) continue;
+    member.peer_urls.push_back((old->tls == net::Address::Tls::kOff ? "http://" : "https://") +
+                               net::Address{.host = moved->second, .port = old->port}.ToString());
+    members.Set(std::move(member));
+  }
+  return members;
+}
+
+}  // namespace
 
 node::MemberInfo MemberInfoOf(const Config& config) {
   return {.name = config.name,
@@ -35,7 +58,8 @@ Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
       .on_removed =
           [this](const std::string& reason) {
             FailAsRemoved(reason + ": this member no longer belongs to the cluster;");
-          }};
+          },
+      .on_replaced = [this](uint64_t cluster_id) { OnReplaced(cluster_id); }};
   auto started = RunOn(environment_.core, [&] {
     return peers::PeerTransport::Start(std::move(options), environment);
   });
@@ -104,7 +128,8 @@ void PeerPort::OnMembers(std::shared_ptr<const node::Membership> members,
         .Number("cluster_version", applied->version().number);
   }
   description_->config = std::move(encoded);
-  transport_->SetMembers(std::move(members), std::move(config));
+  transport_->SetMembers(std::make_shared<node::Membership>(AddMovedUrls(*members, config_)),
+                         std::move(config));
 }
 
 void PeerPort::OnRemoved() { FailAsRemoved("this member was removed from its cluster:"); }
@@ -112,8 +137,33 @@ void PeerPort::OnRemoved() { FailAsRemoved("this member was removed from its clu
 void PeerPort::FailAsRemoved(const std::string& reason) {
   is_removed_ = true;
   environment_.inbox->Put(
-      {Event::Kind::kFailed, FailedPrecondition(reason + " delete " + config_.data_dir +
-                                                " before you start a new member on this machine")});
+      {Event::Kind::kFailed,
+       FailedPrecondition(reason + " move " + config_.data_dir +
+                          " away before you start a new member on this machine")});
+}
+
+// Only the cluster's own CA for peers signs nothing but its members and those of its successors. So
+// with certificates from outside, the report proves nothing. The fence is proposed once for each
+// start, so that root can lift it.
+void PeerPort::OnReplaced(uint64_t cluster_id) {
+  if (!config_.has_own_cas() || is_replaced_.exchange(true)) return;
+  KEEL_LOG(kError, "cluster_replaced")
+      .Word("by", HexNumber(cluster_id))
+      .Text("reason", "this cluster stops serving: stop its members, and use the new cluster");
+  ProposeFence({kv::Fence::kWrites, cluster_id});
+}
+
+void PeerPort::ProposeFence(kv::FenceOp step) {
+  const auto go_on = [this, step](const node::ProposalOutcome& outcome) {
+    kv::FenceOp next = step;
+    if (std::holds_alternative<node::Applied>(outcome)) {
+      if (step.fence == kv::Fence::kReadsAndWrites) return;
+      next.fence = kv::Fence::kReadsAndWrites;
+    }
+    environment_.core->PostAfter(kFenceRetryUs, [this, next] { ProposeFence(next); });
+  };
+  node_->Propose(
+      {.command = Payload::Of(kv::EncodeClusterCommand(step)), .essential = true, .done = go_on});
 }
 
 std::string PeerPort::DescribeSelf() const {

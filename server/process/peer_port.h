@@ -68,16 +68,22 @@ class PeerPort {
   // Whether the node or another member has reported that the cluster removed this member. Any
   // thread may call it.
   [[nodiscard]] bool is_removed() const { return is_removed_; }
+  // Whether this process has got proof that its cluster was replaced. Any thread may call it.
+  [[nodiscard]] bool is_replaced() const { return is_replaced_; }
   // Null until Listen() has succeeded.
   [[nodiscard]] peers::PeerTransport* transport() const { return transport_.get(); }
 
  private:
   [[nodiscard]] std::string DescribeSelf() const;
   void FailAsRemoved(const std::string& reason);
+  void OnReplaced(uint64_t cluster_id);
+  // Repeats this step of the fence until it is applied, and then takes the next one.
+  void ProposeFence(kv::FenceOp step);
 
   const Config& config_;
   const Environment environment_;
   std::atomic<bool> is_removed_ = false;
+  std::atomic<bool> is_replaced_ = false;
   node::Node* node_ = nullptr;
   std::unique_ptr<node::Bootstrap> bootstrap_;
   std::optional<node::MemberDescription> description_;  // empty before Join()

@@ -272,7 +272,7 @@ bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
 
 bool Watcher::State::Deliver(WatchBatch batch) {
   MutexLock lock(&mutex_);
-  if (ended_) return false;
+  if (has_ended()) return false;
   if (on_batch_) {
     lock.Unlock();
     on_batch_.Call(std::move(batch));
@@ -284,8 +284,7 @@ bool Watcher::State::Deliver(WatchBatch batch) {
     waiter(std::move(batch));
     return true;
   }
-  batches_.push_back(std::move(batch));
-  sizes_.push_back(arriving_bytes_);
+  batches_.emplace_back(std::move(batch), arriving_bytes_);
   bytes_ += arriving_bytes_;
   changed_.NotifyAll();
   return true;
@@ -304,8 +303,7 @@ void Watcher::State::End(const Status& status) {
   Done<MaybeBatch> waiter;
   {
     const MutexLock lock(&mutex_);
-    if (ended_) return;
-    ended_ = true;
+    if (has_ended()) return;
     end_ = status;
     EndCreationWaits();
     waiter = std::move(waiter_);
@@ -326,10 +324,9 @@ void Watcher::State::RequestProgress() {
 }
 
 WatchBatch Watcher::State::TakeFirst() {
-  WatchBatch batch = std::move(batches_.front());
+  WatchBatch batch = std::move(batches_.front().first);
+  bytes_ -= batches_.front().second;
   batches_.pop_front();
-  bytes_ -= sizes_.front();
-  sizes_.pop_front();
   if (paused_ && bytes_ < core_->options().stream_buffer_bytes_max / 2) {
     paused_ = false;
     core_->executor().Post([self = shared_from_this()] { self->Resume(); });
@@ -343,7 +340,7 @@ void Watcher::State::Resume() {
 
 Operation Watcher::State::StartNext(std::optional<Milliseconds> timeout, Done<MaybeBatch> done) {
   MutexLock lock(&mutex_);
-  if (batches_.empty() && !ended_ && !waiter_) {
+  if (batches_.empty() && !has_ended() && !waiter_) {
     const auto time_out = [self = shared_from_this(), number = ++waiters_](const Status& early) {
       MutexLock inner(&self->mutex_);
       if (!early.ok() || number != self->waiters_ || !self->waiter_) return;
@@ -359,7 +356,7 @@ Operation Watcher::State::StartNext(std::optional<Milliseconds> timeout, Done<Ma
     return {.instead = shared_from_this()};
   }
   MaybeBatch answer =
-      ended_ ? end_ : FailedPrecondition("another Next() of this watcher is still waiting");
+      has_ended() ? end_ : FailedPrecondition("another Next() of this watcher is still waiting");
   if (!batches_.empty()) answer = TakeFirst();
   lock.Unlock();
   core_->executor().Post(
@@ -378,11 +375,11 @@ Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* t
   KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*core_));
   const MutexLock lock(&mutex_);
   if (timeout == nullptr) {
-    while (batches_.empty() && !ended_) changed_.Wait(&mutex_);
+    while (batches_.empty() && !has_ended()) changed_.Wait(&mutex_);
   } else {
     const auto deadline = ConditionVariable::After(ClampDuration(*timeout));
-    while (batches_.empty() && !ended_ && changed_.WaitUntil(&mutex_, deadline)) continue;
-    if (batches_.empty() && !ended_) return std::optional<WatchBatch>();
+    while (batches_.empty() && !has_ended() && changed_.WaitUntil(&mutex_, deadline)) continue;
+    if (batches_.empty() && !has_ended()) return std::optional<WatchBatch>();
   }
   if (batches_.empty()) return end_;
   return std::optional<WatchBatch>(TakeFirst());
@@ -393,14 +390,14 @@ Operation Watcher::State::StartWait(Milliseconds timeout, Done<Status> done) {
   Operation wait = core_->Pause(
       timeout, [self = shared_from_this(), done = std::move(done)](const Status& early) mutable {
         MutexLock inner(&self->mutex_);
-        Status status = self->creation_.is_done || self->ended_ ? self->end_
+        Status status = self->creation_.is_done || self->has_ended() ? self->end_
                         : early.ok() ? DeadlineExceeded("the watch was not created in time")
                                      : early;
         inner.Unlock();
         done(std::move(status));
       });
   creation_.waits.push_back(wait);
-  if (creation_.is_done || ended_) EndCreationWaits();
+  if (creation_.is_done || has_ended()) EndCreationWaits();
   return wait;
 }
 

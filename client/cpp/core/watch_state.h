@@ -70,6 +70,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   // Records that all events of this watch before `next` have been delivered.
   void Advance(Revision next);
   void Resume();
+  [[nodiscard]] bool has_ended() const KEEL_REQUIRES(mutex_) { return !end_.ok(); }
   void EndCreationWaits() KEEL_REQUIRES(mutex_);
   [[nodiscard]] WatchBatch TakeFirst() KEEL_REQUIRES(mutex_);
 
@@ -102,8 +103,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   // ---- any thread ----
   mutable Mutex mutex_;
   ConditionVariable changed_;
-  std::deque<WatchBatch> batches_ KEEL_GUARDED_BY(mutex_);
-  std::deque<size_t> sizes_ KEEL_GUARDED_BY(mutex_);  // the sizes of batches_
+  std::deque<std::pair<WatchBatch, size_t>> batches_ KEEL_GUARDED_BY(mutex_);  // with their sizes
   size_t bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   bool paused_ KEEL_GUARDED_BY(mutex_) = false;
   Done<MaybeBatch> waiter_ KEEL_GUARDED_BY(mutex_);
@@ -113,8 +113,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
     std::vector<Operation> waits;
   };
   Creation creation_ KEEL_GUARDED_BY(mutex_);
-  bool ended_ KEEL_GUARDED_BY(mutex_) = false;
-  Status end_ KEEL_GUARDED_BY(mutex_);
+  Status end_ KEEL_GUARDED_BY(mutex_);  // OK while the watch runs
   Revision next_ KEEL_GUARDED_BY(mutex_);
   Revision compacted_ KEEL_GUARDED_BY(mutex_);
   Header end_header_ KEEL_GUARDED_BY(mutex_);

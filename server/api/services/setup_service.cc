@@ -148,9 +148,9 @@ Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
 void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const Caller& /*caller*/,
                  const Reply& reply) {
   constexpr size_t kRequestBytesMax = 1024;
-  if (message.ByteSizeLong() > kRequestBytesMax || message.name().empty() ||
+  if (message.ByteSizeLong() > kRequestBytesMax || !node::IsPlainName(message.name()) ||
       message.peerurls_size() != 1 || !ArePeerUrls(message.peerurls())) {
-    return reply.Fail(InvalidArgument("a join needs a token, a short name and one peer URL"));
+    return reply.Fail(InvalidArgument("a join needs a token, a plain name and one peer URL"));
   }
   parts->reads.Add([parts, message, reply](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());

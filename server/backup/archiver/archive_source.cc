@@ -34,7 +34,8 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .records = view->archive(),
           .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()},
           // A new leader knows the state only when it has applied an entry of its own term.
-          .is_ready = !is_paused_ && view->applied_term() == status.term &&
+          .is_ready = !is_paused_ && !(is_replaced_ && is_replaced_()) &&
+                      view->applied_term() == status.term &&
                       settings_.HasSameArchive(view->settings())};
 }
 

@@ -16,7 +16,10 @@ namespace keel::server {
 
 class NodeArchiveSource final : public ArchiveSource {
  public:
-  explicit NodeArchiveSource(node::Node* node) : node_(node), settings_(node->view()->settings()) {}
+  // A replaced cluster archives nothing more, or a restore would take it for a rival of its
+  // successor. `is_replaced` may be null; any thread may call it.
+  explicit NodeArchiveSource(node::Node* node, std::function<bool()> is_replaced = nullptr)
+      : node_(node), is_replaced_(std::move(is_replaced)), settings_(node->view()->settings()) {}
   // Drops the callbacks of unfinished reads, so that the archiver may be destroyed afterwards.
   void Close();
   // While this is set, the archiver pauses too.
@@ -41,6 +44,7 @@ class NodeArchiveSource final : public ArchiveSource {
   };
 
   node::Node* const node_;
+  const std::function<bool()> is_replaced_;
   const kv::Settings settings_;
   std::atomic<bool> is_paused_ = false;
   const std::shared_ptr<Gate> gate_ = std::make_shared<Gate>();

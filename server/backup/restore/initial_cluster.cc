@@ -36,8 +36,9 @@ std::string NewCluster::ConfigEntry() const {
     info.name.clear();
     info.votes_once_started = info.joins_restored = true;
   }
-  return raft::Config::OfMembers(std::move(roles))
-      .Encode(node::Membership(std::move(infos), version).Encode());
+  node::Membership membership(std::move(infos), version);
+  membership.set_replaced(replaced);
+  return raft::Config::OfMembers(std::move(roles)).Encode(membership.Encode());
 }
 
 NewCluster GenerateCluster(std::vector<node::MemberInfo> members, const Origin& origin) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,7 +22,8 @@ struct NewCluster {
   uint64_t id = 0;
   std::vector<node::MemberInfo> members;  // including their ids
   node::ClusterVersion version;
-  NodeId only_voter = {};  // the others have yet to join; none: all are voters
+  NodeId only_voter = {};            // the others have yet to join; none: all are voters
+  std::set<uint64_t> replaced = {};  // see node::Membership
 
   [[nodiscard]] const node::MemberInfo* Find(std::string_view name) const;
   // Returns the payload of a config entry.

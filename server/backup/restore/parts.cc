@@ -31,7 +31,9 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
       engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCasName), &old.sealed_cas)
           .status());
   const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
-  if (decoded.membership.has_value()) old.members = decoded.membership->members();
+  if (!decoded.membership.has_value()) return old;
+  old.members = decoded.membership->members();
+  old.replaced = decoded.membership->replaced();
   return old;
 }
 
@@ -168,6 +170,15 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
               .old_revision = state.revision};
   KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue,
                         Succeed(options, old.cluster_id, engine.get(), &restored));
+  if (options.replaces) {
+    member.cluster.replaced = former.replaced;
+    if (old.cluster_id != 0) member.cluster.replaced.insert(old.cluster_id);
+    // The backup may be older than the last recovery or restore.
+    for (const backup::Head& head : options.heads) {
+      if (head.catalogue().family_id == catalogue.family_id)
+        member.cluster.replaced.insert(head.catalogue().cluster_id);
+    }
+  }
   KEEL_RETURN_IF_ERROR(
       kv::MakeRestored(engine.get(), {.bump_revision = restored.revision - state.revision,
                                       .mark_compacted = options.mark_compacted,
@@ -175,7 +186,8 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
                                       .applied_term = kRestoredBase.term,
                                       .membership = member.cluster.ConfigEntry(),
                                       .catalogue = backup::EncodeCatalogue(catalogue),
-                                      .is_read_only = options.is_read_only}));
+                                      .is_read_only = options.is_read_only,
+                                      .keeps_archive = options.replaces}));
   return member;
 }
 

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,8 @@ struct RestoreOptions {
   uint64_t bump_revision = 1'000'000'000;
   bool mark_compacted = true;
   bool is_read_only = false;
+  // True: the new cluster keeps the archive, and old members that reach it stop serving.
+  bool replaces = false;
   std::string encryption_key = {};  // the master key of the new directory; empty: none
   // The histories at the address of the archive. The new cluster replaces those of its family.
   std::vector<backup::Head> heads = {};
@@ -60,6 +63,7 @@ struct RestoreOptions {
   struct OldCluster {
     std::vector<node::MemberInfo> members;
     std::string sealed_cas;
+    std::set<uint64_t> replaced;
   };
   std::function<Status(const OldCluster&)> on_verified;
 };

@@ -1,9 +1,11 @@
 #include "server/node/members/membership.h"
 
 #include <algorithm>
+#include <cctype>
 #include <utility>
 
 #include "base/coding.h"
+#include "base/text.h"
 
 namespace keel::node {
 
@@ -44,6 +46,12 @@ bool ById(const MemberInfo& a, const MemberInfo& b) { return a.id < b.id; }
 
 }  // namespace
 
+bool IsPlainName(std::string_view text) {
+  return !text.empty() && text.size() <= 64 && std::ranges::all_of(text, [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+  });
+}
+
 Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text) {
   std::vector<MemberInfo> members;
   while (!text.empty()) {
@@ -62,6 +70,24 @@ Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text) {
   if (members.empty())
     return InvalidArgument("--initial-cluster is empty: list all members as NAME=URL");
   return members;
+}
+
+Result<std::map<std::string, std::string>> ParseMovedMembers(std::string_view text) {
+  std::map<std::string, std::string> hosts;
+  for (const std::string& part : SplitList(text)) {
+    const std::vector<std::string> sides = Split(part, '=');
+    const bool is_ipv6 = std::ranges::count(sides.back(), ':') > 1;
+    const auto is_of_host = [is_ipv6](unsigned char c) {
+      return is_ipv6 ? std::isxdigit(c) != 0 || c == ':'
+                     : IsPlainName(std::string(1, static_cast<char>(c)));
+    };
+    if (sides.size() != 2 || !IsPlainName(sides[0]) || sides[1].empty() ||
+        !std::ranges::all_of(sides[1], is_of_host) || !hosts.emplace(sides[0], sides[1]).second) {
+      return InvalidArgument("invalid move \"" + part +
+                             "\": want NAME=HOST, without a port, and each name once");
+    }
+  }
+  return hosts;
 }
 
 Membership::Membership(std::vector<MemberInfo> members, ClusterVersion version)
@@ -115,6 +141,7 @@ std::string Membership::Encode() const {
     bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0) +
                                       (is_reserved ? kNameIsReservedFlag : 0)));
   }
+  for (const uint64_t id : replaced_) AppendFixed64(&bytes, id);
   return bytes;
 }
 
@@ -147,7 +174,11 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     if (!members.empty() && members.back().id >= member.id) return std::nullopt;
     membership.members_.push_back(std::move(member));
   }
-  if (!reader.AtEnd()) return std::nullopt;
+  std::set<uint64_t>& replaced = membership.replaced_;
+  for (uint64_t id = 0, before = 0; !reader.AtEnd(); before = id) {
+    if (!reader.ReadFixed64(&id) || id <= before) return std::nullopt;
+    replaced.insert(id);
+  }
   return membership;
 }
 

@@ -5,8 +5,10 @@
 // becomes part of the replicated state. A plain value; any thread may use it.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -37,9 +39,16 @@ struct MemberInfo {
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
 
+// Returns whether `text` has 1 to 64 letters, digits, dots, hyphens and underscores, and so can be
+// written into a file or a command as it is.
+[[nodiscard]] bool IsPlainName(std::string_view text);
+
 // Parses the value of --initial-cluster: "a=http://h:1,b=http://h:2". A member with several URLs is
 // named several times. The caller checks the URLs.
 [[nodiscard]] Result<std::vector<MemberInfo>> ParseInitialCluster(std::string_view text);
+
+// Parses "a=10.0.1.1,b=10.0.1.2", and returns the new host of each name.
+[[nodiscard]] Result<std::map<std::string, std::string>> ParseMovedMembers(std::string_view text);
 
 class Membership {
  public:
@@ -48,6 +57,10 @@ class Membership {
 
   [[nodiscard]] const ClusterVersion& version() const { return version_; }
   void set_version(ClusterVersion version) { version_ = std::move(version); }
+
+  // The ids of the clusters whose place this one has taken, by a recovery or a restore.
+  [[nodiscard]] const std::set<uint64_t>& replaced() const { return replaced_; }
+  void set_replaced(std::set<uint64_t> ids) { replaced_ = std::move(ids); }
 
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
@@ -69,6 +82,7 @@ class Membership {
  private:
   std::vector<MemberInfo> members_;
   ClusterVersion version_;
+  std::set<uint64_t> replaced_;
 };
 
 // The decoded payload of a config entry.

@@ -11,11 +11,13 @@ namespace {
 
 Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescription& answer,
                            const JoiningMember& self) {
-  if (self.has_own_cas) return RefuseLostMember(lost.name);
+  if (self.has_own_cas) return RefuseLostMember(node::IsPlainName(lost.name) ? lost.name : "NAME");
   const std::string& url = self.peer_urls.front();
   const std::string end = node::EndpointsFlagOf(answer) + "`";
-  const std::string replace = "`keelctl member replace " + lost.name + " " + url +
-                              " --name=" + self.name + " --data-dir=" + self.data_dir + end;
+  const std::string replace =
+      "`keelctl member replace " +
+      (node::IsPlainName(lost.name) ? lost.name : HexNumber(lost.id.value())) + " " + url +
+      " --name=" + self.name + " --data-dir=" + self.data_dir + end;
   const std::string remove = "`keelctl member remove " + HexNumber(lost.id.value()) + end;
   const std::string add = "`keelctl member add " + self.name + " --peer-urls=" + url + end;
   return FailedPrecondition(

@@ -159,7 +159,7 @@ Status CheckMemberFiles(const Config& config, const Config* running) {
 }
 
 Status CheckForceFlag(const Config& config, bool is_running) {
-  if (!config.force_new_cluster) return {};
+  if (!config.repairs.force_new_cluster) return {};
   PosixFileSystem disk;
   KEEL_ASSIGN_OR_RETURN(const bool is_used,
                         node::MemberFiles::ReadForceMark(&disk, config.data_dir));

@@ -47,6 +47,35 @@ def break_the_next_start(host):
     host.run("chmod 640 /etc/keel/ca/peer-ca.key; keelctl cluster init")
 
 
+def change_addresses(hosts, change):
+    for host in hosts:
+        old = host.endpoint.removesuffix(":2379")
+        new = f"10.0.0.{int(old.split('.')[-1]) + change}"
+        command("ip", "-n", host.name, "address", "delete", f"{old}/24", "dev", "eth0")
+        command("ip", "-n", host.name, "address", "add", f"{new}/24", "dev", "eth0")
+        host.endpoint = f"{new}:2379"
+
+
+def move_and_return(page, hosts, load):
+    change_addresses(hosts, 10)
+    page.run_step("move")
+    wait_for("the cluster serves", lambda: "OK" in hosts[0].run("keelctl put moved yes || true"), 120)
+    change_addresses(hosts, -10)
+    for host in hosts:
+        host.run("keelctl cluster move a=10.0.0.1 c=10.0.0.3 d=10.0.0.4")
+    load.wait_writes(20, 120)
+
+
+def lose_the_majority(page, survivor, lost):
+    survivor.run("keelctl get anything --endpoints 10.0.0.1:2379")
+    for host in lost:
+        host.run("systemctl stop keeld")
+    page.run_step("recover")
+    for host in lost:
+        host.run("systemctl start --no-block keeld")
+    wait_for("the old cluster is fenced", lambda: "is fenced" in lost[0].run(f"keelctl get k --endpoints {lost[0].endpoint} 2>&1 || true"), 120)
+
+
 def follow_page(hosts):
     a, b, c, d, e = hosts.values()
     page = Page(hosts)
@@ -61,8 +90,11 @@ def follow_page(hosts):
         load.wait_writes(20)
         page.run_step("upgrade")
         load.wait_writes(20)
+        move_and_return(page, [a, c, d], load)
     break_the_next_start(d)
     load.demand_nothing_lost([a, c, d])
+    lose_the_majority(page, a, [c, d])
+    load.demand_nothing_lost([a])
     a.run("keelctl put last archived")
     wait_for("the archive has all writes", lambda: "archived" in a.run(
         "set -a; . /etc/keel/keeld.env; keelctl history last --archive s3://backups/keel || true"), 120)
@@ -71,6 +103,7 @@ def follow_page(hosts):
     page.run_step("restore")
     a.run(f"keelctl cluster join 10.0.0.5 --token {page.token}")
     load.demand_nothing_lost([e, a])
+    assert "s3://backups/keel" in e.run("keelctl settings list")
     assert a.run("set -a; . checkout/keel.env; keelctl get shop/greeting") == "shop/greeting\nhello\n"
     page.run_step("try it")
     assert not page.blocks

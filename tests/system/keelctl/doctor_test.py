@@ -22,14 +22,14 @@ ALARMS_LISTED = re.compile(r'^grpc_server_started_total\{.*grpc_method="Alarm".*
 
 
 def doctor(cluster, *arguments, endpoints=None, watch_for="300ms", ignored=("no-backup",)):
-    """Returns the names of the findings, except slow-network, which is true on a busy machine.
+    """Returns the names of the findings, except slow-network, which is true on a busy machine, and single-voter.
     Only the cases about backups have one."""
     result = keelctl(cluster, "doctor", f"--watch-for={watch_for}", "-w", "json", *arguments,
                      endpoints=endpoints, timeout_s=60)
     findings = json.loads(result.stdout)
     faults = [each["name"] for each in findings if each["severity"] == "fault"]
     assert result.returncode == (1 if faults else 0), result.stdout + result.stderr
-    return sorted({each["name"] for each in findings} - {"slow-network", *ignored})
+    return sorted({each["name"] for each in findings} - {"slow-network", "single-voter", *ignored})
 
 
 # The disk of a busy machine may really be slow, so only the case about slow disks checks it.

@@ -5,6 +5,7 @@
 #include "tools/keelctl/output/printer.h"
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
 namespace {
@@ -68,6 +69,12 @@ std::string MemberFields(const pb::MemberListResponse& answer) {
   return out;
 }
 
+// The names of the other members come from the cluster, and operators paste these lines into a
+// shell.
+std::string QuoteForShell(const std::string& text) {
+  return text.find_first_of("$`!") == std::string::npos ? Quote(text) : InQuotes(text);
+}
+
 std::string SimpleAdd(const AddedMember& added, const pb::MemberAddResponse& answer) {
   std::vector<std::string> cluster;
   for (const pb::Member& member : answer.members()) {
@@ -78,7 +85,7 @@ std::string SimpleAdd(const AddedMember& added, const pb::MemberAddResponse& ans
   }
   return "Member " + Hex(answer.member().id(), 16, ' ') + " added to cluster " +
          Hex(answer.header().cluster_id(), 16, ' ') + "\n\nETCD_NAME=" + Quote(added.name) +
-         "\nETCD_INITIAL_CLUSTER=" + Quote(Join(cluster, ",")) +
+         "\nETCD_INITIAL_CLUSTER=" + QuoteForShell(Join(cluster, ",")) +
          "\nETCD_INITIAL_ADVERTISE_PEER_URLS=" + Quote(added.peer_urls) +
          "\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
 }

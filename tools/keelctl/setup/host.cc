@@ -15,6 +15,7 @@
 #include "base/process/command_output.h"
 #include "base/text.h"
 #include "net/io/url.h"
+#include "server/node/members/membership.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/program.h"
@@ -36,7 +37,8 @@ constexpr std::chrono::seconds kStartNoteInterval(10);
 constexpr std::string_view kOwnFlags[] = {
     "--name=",         "--data-dir",        "--listen-client-urls", "--listen-peer-urls",
     "--advertise-",    "--initial-cluster", "--initial-advertise-", "--ca-dir",
-    "--cert-validity", "--restore-",        "--force-new-",         "--discovery-"};
+    "--cert-validity", "--restore-",        "--force-new-",         "--moved-",
+    "--discovery-"};
 
 bool IsOperatorsFlag(std::string flag) {
   std::ranges::replace(flag, '_', '-');
@@ -52,6 +54,24 @@ std::array<std::pair<const char*, std::string*>, 4> FilesOfCas(api::Cas* cas) {
            {"ca/ca.key", cas->mutable_ca_key()},
            {"ca/peer-ca.pem", cas->mutable_peer_ca()},
            {"ca/peer-ca.key", cas->mutable_peer_ca_key()}}};
+}
+
+// These texts come from the cluster, and must not become further lines in this host's files.
+Status CheckPlain(const Host::Cluster& cluster) {
+  std::vector<std::string> names = {cluster.token};
+  std::vector<std::string> urls = cluster.endpoints;
+  for (const std::string& peer : cluster.peers) {
+    names.push_back(peer.substr(0, peer.find('=')));
+    urls.push_back(peer.substr(peer.find('=') + 1));
+  }
+  std::erase_if(names, node::IsPlainName);
+  std::erase_if(urls,
+                [](const auto& url) { return net::ParseUrl(url, {.allows_unix = false}).ok(); });
+  if (names.empty() && urls.empty()) return {};
+  return FailedPrecondition("the cluster has sent " +
+                            Quote(names.empty() ? urls.front() : names.front()) +
+                            ", which is no plain name or URL: find out who has set it, and correct "
+                            "or remove that member");
 }
 
 std::string RestoreComment(const std::string& backup) { return kRestoreComment + Quote(backup); }
@@ -93,9 +113,7 @@ Status Host::Prepare() {
   for (const std::string& flag : extra_flags_) {
     if (IsOperatorsFlag(flag)) continue;
     if (flag.starts_with("--force-new-cluster")) {
-      return InvalidArgument(
-          "to continue from this member alone, stop keeld, add the line --force-new-cluster to its "
-          "keeld.flags, and run this command without that flag");
+      return InvalidArgument("to continue from this member alone, use `keelctl cluster recover`");
     }
     return InvalidArgument("cannot pass " + Quote(flag) +
                            " to keeld: write --NAME=VALUE, and leave the flags for names, "
@@ -140,6 +158,14 @@ Status Host::ReadFlags() {
                               ": if you have moved the directory, correct the paths in its files");
   }
   data_dir_ = FlagValue("data-dir");
+  const auto address_in = [this](const std::string& flag) {
+    return net::ParseUrl(Split(FlagValue(flag), ',').front()).value_or(net::Address());
+  };
+  member_ = {.name = FlagValue("name"),
+             .host = address_in("advertise-client-urls").host,
+             .listen_host = address_in("listen-client-urls").host,
+             .client_port = address_in("advertise-client-urls").port,
+             .peer_port = address_in("initial-advertise-peer-urls").port};
   return {};
 }
 
@@ -198,19 +224,43 @@ std::string Host::FormatFlags(const Cluster& cluster) const {
   return Join(lines, "\n") + "\n";
 }
 
+Status Host::ReplaceFlags(const std::map<std::string, std::string>& values) {
+  std::vector<std::string> lines = flags_;
+  std::erase_if(lines, [&values](const std::string& line) {
+    const std::string flag = Split(Trim(line), '=').front();
+    return flag.empty() || (flag.starts_with("--") && values.contains(flag.substr(2)));
+  });
+  for (const auto& [name, value] : values) {
+    if (!value.empty()) lines.push_back("--" + name + "=" + value);
+  }
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kFlagsFile), Join(lines, "\n") + "\n", 0644));
+  return ReadFlags();
+}
+
+Status Host::MoveTo(const std::string& host) {
+  LocalMember moved = member_;
+  KEEL_RETURN_IF_ERROR(ParseMemberAddress(host).status());
+  // A member that listens everywhere, as behind NAT, goes on doing so.
+  if (moved.listen_host == moved.host) moved.listen_host.clear();
+  moved.host = host;
+  KEEL_RETURN_IF_ERROR(moved.ChooseListenHost(context_.flags()));
+  // The member may still use its ports, so the system chooses some for this check.
+  KEEL_RETURN_IF_ERROR(
+      LocalMember({.listen_host = moved.listen_host, .client_port = 0, .peer_port = 0})
+          .CheckPorts());
+  KEEL_RETURN_IF_ERROR(
+      ReplaceFlags({{"listen-client-urls", HttpsUrl(moved.listen_host, moved.client_port)},
+                    {"advertise-client-urls", moved.client_url()},
+                    {"listen-peer-urls", HttpsUrl(moved.listen_host, moved.peer_port)},
+                    {"initial-advertise-peer-urls", moved.peer_url()},
+                    {"initial-cluster", moved.name + "=" + moved.peer_url()}}));
+  return WriteProfile({});
+}
+
 // ---- setting up ----
 
 Status Host::ChooseMember(const net::Address* cluster) {
-  if (is_set_up()) {
-    const auto address_in = [this](const std::string& flag) {
-      return net::ParseUrl(Split(FlagValue(flag), ',').front()).value_or(net::Address());
-    };
-    member_ = {.name = FlagValue("name"),
-               .host = address_in("advertise-client-urls").host,
-               .listen_host = address_in("listen-client-urls").host,
-               .client_port = address_in("advertise-client-urls").port,
-               .peer_port = address_in("initial-advertise-peer-urls").port};
-  } else {
+  if (!is_set_up()) {
     std::array<char, 256> host_name{};
     gethostname(host_name.data(), host_name.size() - 1);
     member_.name =
@@ -233,21 +283,25 @@ Status Host::ChooseMember(const net::Address* cluster) {
 Status Host::CheckOperatorsFlags() const {
   if (extra_flags_.empty() && std::ranges::none_of(flags_, IsOperatorsFlag)) return {};
   const std::string scratch = PathOf("flags-check");
-  std::error_code ignored;  // the writes report it
-  std::filesystem::create_directories(scratch + "/ca", ignored);
+  KEEL_RETURN_IF_ERROR(RunQuietly(std::string("install -d ") +
+                                  (uses_systemd_ ? "-g keel -m 2750 -- " : "-- ") +
+                                  ShellQuote(scratch + "/ca")));
   KEEL_ASSIGN_OR_RETURN(const api::Cas cas, MakeCas());
   KEEL_RETURN_IF_ERROR(WriteCas(cas, scratch));
   KEEL_RETURN_IF_ERROR(
       WriteFile(scratch + "/" + kStagedFlagsFile,
-                FormatFlags({.cas = cas, .token = "sample", .cert_validity_s = 3'600})));
+                FormatFlags({.cas = cas, .token = "sample", .cert_validity_s = 3'600}), 0644));
   Status checked = CheckFlags(scratch);
+  std::error_code ignored;
   std::filesystem::remove_all(scratch, ignored);
   return checked;
 }
 
-// A restore may still be building the data directory, so the check must not look at that.
+// A restore may still be building the data directory, so the check must not look at that. Some
+// flags are commands, so it runs as the user of the service.
 Status Host::CheckFlags(const std::string& parent) const {
-  return RunQuietly("cd " + ShellQuote(uses_systemd_ ? "/" : directory_) + " && " +
+  return RunQuietly((uses_systemd_ ? "cd / && setpriv --reuid=keel --regid=keel --init-groups "
+                                   : "cd " + ShellQuote(directory_) + " && ") +
                     ShellQuote(keeld_) +
                     " --check --flagfile=" + ShellQuote(parent + "/" + kStagedFlagsFile) +
                     " --ca-dir=" + ShellQuote(parent + "/ca") +
@@ -260,9 +314,8 @@ Status Host::CheckUnchanged(const LocalMember& before) const {
   if (member_ != before) {
     return FailedPrecondition(
         fact +
-        ": give the same name and address, or another --dir for a second member. To correct them, "
-        "stop keeld, run `keelctl member remove` for it on another member, delete " +
-        data_dir_ + ", and join again without --replace");
+        ": give the same name and address, or another --dir for a second member. If its address "
+        "has changed, use `keelctl cluster move`");
   }
   for (const std::string& flag : extra_flags_) {
     if (std::ranges::count(flags_, flag) > 0) continue;
@@ -287,9 +340,7 @@ Status Host::WriteCas(api::Cas cas, const std::string& parent) const {
   return {};
 }
 
-Status Host::Stage(const Cluster& cluster) {
-  KEEL_RETURN_IF_ERROR(WriteCas(cluster.cas, directory_));
-  std::vector<std::string> endpoints = cluster.endpoints;
+Status Host::WriteProfile(std::vector<std::string> endpoints) const {
   endpoints.insert(endpoints.begin(), member_.client_url());
   const std::vector<std::string> profile = {"[default]",
                                             "endpoints = " + Join(endpoints, ","),
@@ -297,7 +348,13 @@ Status Host::Stage(const Cluster& cluster) {
                                             "cacert = " + PathOf("ca/ca.pem"),
                                             "cert = " + PathOf("root.pem"),
                                             "key = " + PathOf("root.pem")};
-  KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n"));
+  return WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n");
+}
+
+Status Host::Stage(const Cluster& cluster) {
+  KEEL_RETURN_IF_ERROR(CheckPlain(cluster));
+  KEEL_RETURN_IF_ERROR(WriteCas(cluster.cas, directory_));
+  KEEL_RETURN_IF_ERROR(WriteProfile(cluster.endpoints));
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
   return CheckFlags(directory_);
 }
@@ -323,7 +380,14 @@ Status Host::WriteOperatorFiles() {
   return WriteFile(PathOf("ca.pem"), cas.ca(), 0644);
 }
 
-Status Host::Start() {
+keel::TlsOptions Host::RootTls(const std::string& server_name) const {
+  return {.certificate_file = PathOf("root.pem"),
+          .key_file = PathOf("root.pem"),
+          .trusted_ca_file = PathOf("ca.pem"),
+          .server_name = server_name};
+}
+
+Status Host::Start(Until until) {
   KEEL_RETURN_IF_ERROR(WriteOperatorFiles());
   KEEL_RETURN_IF_ERROR(service_->Start());
   // Behind NAT, a host may not reach its own public address.
@@ -331,10 +395,7 @@ Status Host::Start() {
   calls_ = std::make_unique<Calls>(OptionsAt(
       context_,
       HttpsUrl(listens_everywhere ? "127.0.0.1" : member_.listen_host, member_.client_port),
-      {.certificate_file = PathOf("root.pem"),
-       .key_file = PathOf("root.pem"),
-       .trusted_ca_file = PathOf("ca.pem"),
-       .server_name = member_.host}));
+      RootTls(member_.host)));
   auto now = std::chrono::steady_clock::now();
   const auto deadline = now + std::chrono::microseconds(context_.flags().DurationUs("timeout"));
   const std::string hint = member_.name +
@@ -342,7 +403,7 @@ Status Host::Start() {
                            member_.peer_url() + ": check that address and the firewalls";
   for (auto next_note = now + kStartNoteInterval;;
        interrupt::SleepUntil(now + kStartPollInterval)) {
-    const Status serves = CheckServes();
+    const Status serves = CheckServes(until);
     if (serves.ok()) return {};
     const bool runs = service_->IsRunning();
     if (interrupt::StopRequested()) return Cancelled("interrupted");
@@ -361,12 +422,13 @@ Status Host::Start() {
 }
 
 // The list shows the role that a member shall have, and its status whether it still learns.
-Status Host::CheckServes() {
+Status Host::CheckServes(Until until) {
   pb::MemberListRequest request;
   request.set_linearizable(true);
   KEEL_ASSIGN_OR_RETURN(const auto status,
                         calls_->At<pb::StatusResponse>(calls_->options().endpoints.front(),
                                                        method::kStatus, pb::StatusRequest()));
+  if (until == Until::kItAnswers) return {};
   KEEL_ASSIGN_OR_RETURN(const auto list,
                         calls_->At<pb::MemberListResponse>(calls_->options().endpoints.front(),
                                                            method::kMemberList, request));

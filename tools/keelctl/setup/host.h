@@ -1,4 +1,4 @@
-// The files and the service of the member on this host, for `cluster init` and `cluster join`.
+// The files and the service of the member on this host, for `cluster init` and its siblings.
 //
 // The files are in /etc/keel and /var/lib/keel/data, or all in --dir. keeld.flags is written last,
 // so a host that has it belongs to a cluster. These flags never let keeld found a cluster: with an
@@ -7,6 +7,7 @@
 // An open Host keeps other commands away from the files. It belongs to the main thread.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -19,16 +20,23 @@
 namespace keel::ctl {
 
 // These flags describe the member on this host.
+inline constexpr Flag kHostDirFlag = {"dir", 0, FlagKind::kText, "",
+                                      "keep all files here, and run keeld without root or systemd"};
+inline constexpr Flag kHostListenFlag = {
+    "listen", 0, FlagKind::kText, "",
+    "the IP address to listen on, if it differs from the member's address"};
+inline constexpr Flag kHostTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "10m",
+                                          "how long to wait until the member serves"};
 inline constexpr Flag kHostFlags[] = {
     {"address", 0, FlagKind::kText, "",
      "HOST or HOST:PORT, at which others reach this member; the port is 2379 by default"},
     {"name", 0, FlagKind::kText, "",
      "the member's name; by default that of this host, or of --dir"},
-    {"dir", 0, FlagKind::kText, "", "keep all files here, and run keeld without root or systemd"},
+    kHostDirFlag,
     {"peer-port", 0, FlagKind::kInteger, "0",
      "the port for other members; by default the next one after the client port"},
-    {"listen", 0, FlagKind::kText, "", "the IP address to listen on, if it differs from --address"},
-    {"timeout", 0, FlagKind::kDuration, "10m", "how long to wait until the member serves"},
+    kHostListenFlag,
+    kHostTimeoutFlag,
 };
 
 class Host {
@@ -72,8 +80,17 @@ class Host {
   Status Stage(const Cluster& cluster);
   Status Commit();
 
-  // Starts keeld, and waits until it has caught up, and votes unless it is a read replica.
-  Status Start();
+  // Sets flags of a host that is set up, for the next start. An empty value removes its flag.
+  Status ReplaceFlags(const std::map<std::string, std::string>& values);
+  // Gives the member a new host with the same ports, for the next start.
+  Status MoveTo(const std::string& host);
+
+  // A member serves when it has caught up, and votes unless it is a read replica.
+  enum class Until : uint8_t { kItAnswers, kItServes };
+  // Starts keeld, and waits.
+  Status Start(Until until = Until::kItServes);
+  Status Stop() { return service_->Stop(); }
+  [[nodiscard]] keel::TlsOptions RootTls(const std::string& server_name) const;
   // Calls this member as root. Requires that Start() has succeeded.
   [[nodiscard]] Calls& calls() const { return *calls_; }
   // Returns the lines that say how to use the member.
@@ -84,13 +101,14 @@ class Host {
 
   Status Prepare();
   Status ReadFlags();
+  Status WriteProfile(std::vector<std::string> endpoints) const;
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
   Status WriteCas(api::Cas cas, const std::string& parent) const;
   Status CheckFlags(const std::string& parent) const;
   Status CheckOperatorsFlags() const;
   Status WriteOperatorFiles();
-  Status CheckServes();
+  Status CheckServes(Until until);
   [[nodiscard]] std::string ExplainFailure() const;
 
   const CommandContext& context_;

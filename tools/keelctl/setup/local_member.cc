@@ -4,20 +4,17 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
-#include <cctype>
 
 #include "net/io/resolve.h"
 #include "net/io/url.h"
+#include "server/node/members/membership.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 
 Status LocalMember::Read(const FlagValues& flags) {
   if (flags.IsSet("name")) name = flags.Text("name");
-  const auto is_plain = [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
-  };
-  if (name.empty() || name.size() > 64 || !std::ranges::all_of(name, is_plain)) {
+  if (!node::IsPlainName(name)) {
     return InvalidArgument(Quote(name) +
                            " cannot be a member's name: give --name up to 64 letters, digits, "
                            "dots, hyphens and underscores");
@@ -37,11 +34,15 @@ Status LocalMember::Read(const FlagValues& flags) {
   if (port < 1 || port > UINT16_MAX || port == client_port)
     return InvalidArgument("--peer-port must be from 1 to 65535, and differ from the client port");
   peer_port = static_cast<uint16_t>(port);
+  return ChooseListenHost(flags);
+}
+
+Status LocalMember::ChooseListenHost(const FlagValues& flags) {
   if (flags.IsSet("listen")) listen_host = flags.Text("listen");
   if (!listen_host.empty()) return {};
   listen_host = net::IsNumericHost(host) ? host : host == "localhost" ? "127.0.0.1" : "0.0.0.0";
   const auto found = net::Resolve(host);
-  if (!found.ok()) return found.status().WithContext("--address");
+  if (!found.ok()) return found.status().WithContext("the member's address");
   const auto is_ipv6 = [](const std::string& ip) { return ip.find(':') != std::string::npos; };
   if (listen_host == "0.0.0.0" && std::ranges::all_of(*found, is_ipv6)) listen_host = "::";
   return {};
@@ -62,7 +63,7 @@ Status LocalMember::CheckPorts() const {
         "cannot listen at " + HttpsUrl(listen_host, port) + " (" + error.message() + "): " +
         (error == boost::asio::error::address_in_use
              ? "stop the program that uses the port, or choose another with --address HOST:PORT"
-             : "give --address an address of this host, or behind NAT add --listen 0.0.0.0"));
+             : "give an address of this host, or behind NAT add --listen 0.0.0.0"));
   }
   return {};
 }

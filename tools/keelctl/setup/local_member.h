@@ -19,6 +19,8 @@ struct LocalMember {
 
   // Overrides the fields that the command line names.
   Status Read(const FlagValues& flags);
+  // Takes --listen, or else keeps the address to listen on, or else derives it from the host.
+  Status ChooseListenHost(const FlagValues& flags);
   // Fails unless keeld could listen on both ports now.
   Status CheckPorts() const;
   [[nodiscard]] std::string client_url() const;

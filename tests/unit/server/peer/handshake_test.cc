@@ -50,6 +50,20 @@ TEST_F(HandshakeTest, RefusesAnotherVersionClusterOrMember) {
   EXPECT_EQ(CheckHello(hello), Refusal::kOtherMember);
 }
 
+TEST_F(HandshakeTest, TellsOnlyAReplacedClusterThatItIs) {
+  node::Membership members({{.id = kSelf}});
+  members.set_replaced({3, 4});
+  checker_.SetMembers(
+      std::make_shared<node::Membership>(node::Membership::Decode(members.Encode()).value()),
+      nullptr);
+  for (const uint64_t cluster_id : {3U, 4U, 6U}) {
+    const HelloReply reply =
+        checker_.CheckHello({.cluster_id = cluster_id, .from = kOther}, Index());
+    EXPECT_EQ(reply.refusal, Refusal::kCluster);
+    EXPECT_EQ(DecodeHelloReply(EncodeHelloReply(reply))->replaced_by, cluster_id == 6 ? 0U : 5U);
+  }
+}
+
 TEST_F(HandshakeTest, RefusesARemovedMemberAndAStranger) {
   Hello hello = good_;
   hello.from = kGone;

@@ -134,7 +134,7 @@ TEST(NodeLog, LogsAndCountsANewLeaderOnce) {
 TEST(NodeLog, SaysWhetherForcingANewClusterHasChangedAnything) {
   const LoggedEvents events;
   Config config;
-  config.force_new_cluster = true;
+  config.repairs.force_new_cluster = true;
   LogOpenNode(config, {.cluster_id = 7}, {.cluster_id = 7});
   LogOpenNode(config, {.cluster_id = 7}, {.cluster_id = 8});
   EXPECT_EQ(events.Named("flag_note").size(), 1u);

@@ -174,9 +174,10 @@ TEST(PeerPort, ARemovalFailsTheMemberAndSaysWhatToDelete) {
   EXPECT_FALSE(port.is_removed());
   port.OnRemoved();
   EXPECT_TRUE(port.is_removed());
-  EXPECT_EQ(inbox.Take().status.message(),
-            "this member was removed from its cluster: delete /data before you start a new member "
-            "on this machine");
+  EXPECT_EQ(
+      inbox.Take().status.message(),
+      "this member was removed from its cluster: move /data away before you start a new member "
+      "on this machine");
 }
 
 TEST(CheckPorts, AcceptsNoConnection) {

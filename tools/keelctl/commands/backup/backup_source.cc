@@ -98,6 +98,7 @@ Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions opti
   options.key = key_;
   options.is_alone = true;
   options.is_read_only = context_.flags().Switch("read-only");
+  options.replaces = context_.flags().Switch("replace");
   options.heads = heads_;
   options.on_progress = ShowRestoreProgress(&progress);
   Outcome outcome;

@@ -50,7 +50,7 @@ Status CheckRestoreFlags(const CommandContext& context) {
   return {};
 }
 
-std::string DescribeRestored(const restore::RestoreOptions& options,
+std::string DescribeRestored(const FlagValues& flags, const restore::RestoreOptions& options,
                              const BackupSource::Outcome& outcome) {
   std::vector<std::string> others;
   const auto members = restore::ParseInitialCluster(options.initial_cluster);
@@ -66,8 +66,10 @@ std::string DescribeRestored(const restore::RestoreOptions& options,
                          : ". Then start " + Join(others, " and ") +
                                " with theirs and with empty data directories: they join by "
                                "themselves, and writes wait for that") +
-         ".\nThe new cluster has no archive, unless its members have --archive: set one with "
-         "`keelctl settings set archive`.\n";
+         (flags.Switch("replace") ? ".\nThe new cluster keeps the archive of the backup.\n"
+                                  : ".\nThe new cluster has no archive, unless its members have "
+                                    "--archive: set one with "
+                                    "`keelctl settings set archive`.\n");
 }
 
 std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
@@ -103,7 +105,7 @@ Status RestoreDirectory(CommandContext& context, BackupSource* source) {
   KEEL_RETURN_IF_ERROR(source->Announce());
   KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, source->Restore(options));
   context.Out(context.style().format == Format::kJson ? RestoredAsJson(outcome)
-                                                      : DescribeRestored(options, outcome));
+                                                      : DescribeRestored(flags, options, outcome));
   return {};
 }
 
@@ -125,6 +127,8 @@ constexpr Flag kRestoreSourceFlags[] = {
     kClusterIdFlag,
     kTimelineFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "only say what the restore would bring back"},
+    {"replace", 0, FlagKind::kSwitch, "false",
+     "take the old cluster's place: keep its archive, and fence its members if they return"},
     {"read-only", 0, FlagKind::kSwitch, "false",
      "refuse the writes of applications until `keelctl settings reset read-only`"},
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
@@ -154,7 +158,7 @@ constexpr std::string_view kRestoreDetails =
     "then start all members with their usual flags.\n"
     "\n"
     "  keelctl restore s3://backups/keel --to 15m --dry-run\n"
-    "  keelctl restore s3://backups/keel --address 10.0.0.1 --recovery-key recovery.key\n"
+    "  keelctl restore s3://backups/keel --replace --address 10.0.0.1 --recovery-key recovery.key\n"
     "  keelctl restore a.keel --name n1 --data-dir n1.keel --initial-cluster n1=http://h1:2380\n";
 
 const Registration kRestoreCommand(heading::kBackup, 30,

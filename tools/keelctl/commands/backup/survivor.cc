@@ -192,8 +192,9 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
          "first delete the file `forced` in its data directory.\n4. Remove that flag from its "
          "settings, "
          "and add new members: see docs/reference/recovery.md.\n\nWith the Helm chart, follow "
-         "docs/guides/kubernetes.md instead.\nAfter `keelctl cluster init`, docs/guides/hosts.md "
-         "has the commands for steps 3 and 4.\n";
+         "docs/guides/kubernetes.md instead.\nAfter `keelctl cluster init`, replace steps 3 and 4 "
+         "by "
+         "`keelctl cluster recover` on that host.\n";
 }
 
 std::string ChoiceAsJson(const SurvivorChoice& choice) {

@@ -11,6 +11,7 @@
 #include "tools/keelctl/commands/cluster/clocks.h"
 #include "tools/keelctl/commands/cluster/space.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -49,9 +50,9 @@ std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
   if (!c.after.read_ms) {
     return "once more than half of the members run; until then, replace and remove no member";
   }
-  if (c.after.HasOwnCas())
-    return "by the command that `keelctl token create` prints, with --replace " + member.name();
-  return "by `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
+  if (!c.after.HasOwnCas())
+    return "by `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
+  return "by the command of `keelctl token create`, with --replace " + ShellQuote(member.name());
 }
 
 void CheckMember(const Case& c, const SurveyedMember& member) {
@@ -127,7 +128,7 @@ void CheckQuorum(const Case& c) {
              "if no member answers, first check your own endpoints, certificates and network. Then "
              "start the lost members again with their data directories, and remove none: no data "
              "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
-             "restart with --force-new-cluster, and writes that only lost members had are gone. "
+             "recover from, and writes that only lost members had are gone. "
              "If no data directory is left, restore the archive or a snapshot. " +
              std::string(c.after.HasOwnCas() ? "docs/guides/hosts.md"
                                              : "docs/reference/recovery.md") +
@@ -436,11 +437,10 @@ void CheckBackups(const Case& c) {
 void CheckStandby(const Case& c) {
   if (HasMetric(c.after, "keel_fenced")) {
     c.Find({.name = "fenced",
-            .what = "`keelctl migrate --switch` has fenced this cluster",
+            .what = "a switchover, a recovery or a restore has fenced this cluster",
             .meaning = "it refuses writes, renewals, linearizable reads and watches",
-            .advice =
-                "use the cluster that has taken over, or finish the switch with the same "
-                "command; run `keelctl switchover undo` only if that cluster takes no writes"});
+            .advice = "use the cluster that has taken over, or finish `keelctl migrate --switch`; "
+                      "run `keelctl switchover undo` only if that cluster takes no writes"});
   }
   if (HasMetric(c.after, "keel_leases_held")) {
     c.Find({.severity = Severity::kWarning,

@@ -1,9 +1,11 @@
 #include "tools/keelctl/commands/cluster/member_setup.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 
 #include "base/text.h"
+#include "tools/keelctl/output/print_changes.h"
 
 namespace keel::ctl {
 namespace {
@@ -33,6 +35,44 @@ constexpr OpenDoor kOpenDoors[] = {
      "a client may be able to act as a member, and read and write all data",
      "give the peer port a CA of its own, or set --peer-cert-allowed-cn"}};
 
+void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
+  const auto warn = [findings](Finding finding) {
+    finding.severity = Finding::Severity::kWarning;
+    findings->push_back(std::move(finding));
+  };
+  // An old member calls at least once a second.
+  constexpr double kCallAgeSecondsMax = 30;
+  std::set<std::string> old_members;
+  for (const SurveyedMember& each : survey.members) {
+    for (const auto& [url, age] : each.metrics.ByLabel("keel_old_member_call_age_seconds", "url")) {
+      if (age < kCallAgeSecondsMax) old_members.insert(Printable(url));
+    }
+    if (each.metrics.ValueOr("keel_recovery_key_on_host", 0) != 0) {
+      warn({.name = "recovery-key-on-host",
+            .what = "recovery.key is still on the host of " + each.name(),
+            .meaning = "if the host is lost, a restored cluster cannot keep its clients",
+            .advice = "move the file to a safe place away from these hosts"});
+    }
+    if (each.metrics.ValueOr("keel_archive_in_data_dir", 0) != 0) {
+      warn({.name = "archive-in-data-dir",
+            .what = "the archive is inside the data directory of " + each.name(),
+            .meaning = "whatever destroys the data destroys its backups too",
+            .advice = "run `keelctl settings set archive` with S3 or a shared directory"});
+    }
+  }
+  if (!old_members.empty()) {
+    warn({.name = "old-members",
+          .what = "members of a replaced cluster still run at " + Join(old_members, ", "),
+          .meaning = "clients that reach them get errors or old data",
+          .advice = "run `systemctl disable --now keeld` on those hosts"});
+  }
+  if (survey.voters() != 1) return;
+  warn({.name = "single-voter",
+        .what = "the cluster has only one voter",
+        .meaning = "it stops with that member, and the loss of one disk loses acknowledged writes",
+        .advice = "add two members, unless this is a test (docs/guides/hosts.md)"});
+}
+
 }  // namespace
 
 void DiagnoseMemberSetup(const Survey& survey, std::vector<Finding>* findings) {
@@ -61,6 +101,7 @@ void DiagnoseMemberSetup(const Survey& survey, std::vector<Finding>* findings) {
          .meaning = door.meaning,
          .advice = std::string(door.advice) + " (docs/reference/security.md)"});
   }
+  DiagnoseBadDays(survey, findings);
 }
 
 }  // namespace keel::ctl

@@ -1,4 +1,4 @@
-// app add: a user, a role and the credentials for an application.
+// app add, list and remove: the user, the role and the credentials of an application.
 #include <algorithm>
 #include <filesystem>
 
@@ -7,10 +7,14 @@
 #include "base/crypto/crypt.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
+#include "net/io/url.h"
+#include "server/node/members/membership.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/shell_command.h"
 
@@ -51,7 +55,10 @@ Status WriteCredentials(Calls& calls, const NewUser& user, const std::filesystem
                                              method::kMemberList, pb::MemberListRequest()));
   std::vector<std::string> urls;
   for (const pb::Member& member : list.members()) {
-    if (!member.islearner() && !member.clienturls().empty()) urls.push_back(member.clienturls(0));
+    if (member.islearner() || member.clienturls().empty()) continue;
+    // systemd and Docker read this file by other rules than a shell.
+    KEEL_RETURN_IF_ERROR(net::ParseUrl(member.clienturls(0)).status());
+    urls.push_back(member.clienturls(0));
   }
   std::string text = "KEELCTL_ENDPOINTS=" + ShellQuote(Join(urls, ",")) + "\n";
   if (const auto& tls = calls.options().tls; tls.has_value() && !tls->trusted_ca_file.empty()) {
@@ -134,9 +141,10 @@ Status ChoosePassword(CommandContext& context, const std::filesystem::path& file
 
 Status AddApp(CommandContext& context) {
   const std::string name = context.words().size() == 1 ? context.words()[0] : "";
-  if (name.empty() || name == "root" || name.find_first_of(":/\n") != std::string::npos)
+  if (!node::IsPlainName(name) || name == "root")
     return InvalidArgument(
-        "give the application one name, which is not root and has neither : nor /");
+        "give the application one name other than root, of letters, digits, dots, hyphens and "
+        "underscores");
   KEEL_ASSIGN_OR_RETURN(const NewRole role, RoleOfApp(context.flags(), name));
   Calls& calls = context.calls();
   KEEL_ASSIGN_OR_RETURN(const auto auth, calls.Any<pb::AuthStatusResponse>(
@@ -177,6 +185,52 @@ Status AddApp(CommandContext& context) {
 
 ExitCode RunAppAdd(CommandContext& context) { return RunSetupCommand(context, AddApp); }
 
+// An application is a user NAME that has the role app-NAME.
+Status ListApps(CommandContext& context) {
+  Calls& calls = context.calls();
+  KEEL_ASSIGN_OR_RETURN(const auto users, calls.Any<pb::AuthUserListResponse>(
+                                              method::kUserList, pb::AuthUserListRequest()));
+  JsonArray json;
+  std::string text;
+  for (const std::string& name : users.users()) {
+    pb::AuthUserGetRequest request;
+    request.set_name(name);
+    KEEL_ASSIGN_OR_RETURN(const auto user,
+                          calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request));
+    if (std::ranges::count(user.roles(), "app-" + name) == 0) continue;
+    json.Add(JsonObject().Text("name", name).Text("role", "app-" + name).End());
+    text += Printable(name) + "\n";
+  }
+  context.Out(context.style().format == Format::kJson ? json.End() + "\n" : text);
+  return {};
+}
+
+// The role goes last, so that an interrupted run can be repeated.
+Status RemoveApp(CommandContext& context) {
+  if (context.words().size() != 1)
+    return InvalidArgument("name one application of `keelctl app list`");
+  Calls& calls = context.calls();
+  const std::string& name = context.words()[0];
+  pb::AuthRoleGetRequest role;
+  role.set_role("app-" + name);
+  KEEL_RETURN_IF_ERROR(calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, role)
+                           .status()
+                           .WithContext("cannot find the application " + name));
+  pb::AuthUserDeleteRequest user;
+  user.set_name(name);
+  const Status deleted = calls.Any<pb::AuthUserDeleteResponse>(method::kUserDelete, user).status();
+  if (deleted.message().find("user name not found") == std::string::npos)
+    KEEL_RETURN_IF_ERROR(deleted);
+  pb::AuthRoleDeleteRequest drop;
+  drop.set_role(role.role());
+  KEEL_RETURN_IF_ERROR(calls.Any<pb::AuthRoleDeleteResponse>(method::kRoleDelete, drop).status());
+  PrintAdvice(context, "The application " + name + " can no longer log in. Its keys stay.\n");
+  return {};
+}
+
+ExitCode RunAppList(CommandContext& context) { return RunSetupCommand(context, ListApps); }
+ExitCode RunAppRemove(CommandContext& context) { return RunSetupCommand(context, RemoveApp); }
+
 constexpr Flag kAppAddFlags[] = {
     {"prefix", 0, FlagKind::kList, "", "the prefixes of the application's keys, such as shop/"},
     {"read-only", 0, FlagKind::kSwitch, "false", "the application may not change these keys"},
@@ -194,7 +248,10 @@ constexpr std::string_view kAppAddDetails =
 const Registration kAppCommand(heading::kSetup, 40,
                                {{"app add", "<name> --prefix <prefix> [options]",
                                  "Gives an application a user, a role and credentials", RunAppAdd,
-                                 kAppAddDetails, kAppAddFlags}},
+                                 kAppAddDetails, kAppAddFlags},
+                                {"app list", "", "Lists the applications", RunAppList},
+                                {"app remove", "<name>",
+                                 "Deletes the user and the role of an application", RunAppRemove}},
                                "The access of applications");
 
 }  // namespace

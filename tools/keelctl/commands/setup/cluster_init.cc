@@ -134,11 +134,14 @@ class ClusterInit {
       KEEL_RETURN_IF_ERROR(restore::CreateEmpty(options));
     } else {
       KEEL_ASSIGN_OR_RETURN(const std::string state, RestoreBackup(options));
-      PrintAdvice(
-          context_,
-          "Restored " + state + ". " + about_cas_ +
-              "\nThe new cluster has no archive until you set one with `keelctl settings set`. Let "
-              "the other hosts join before applications write, or their writes are on one disk.\n");
+      PrintAdvice(context_,
+                  "Restored " + state + ". " + about_cas_ +
+                      (flags_.Switch("replace")
+                           ? "\nThe new cluster replaces the old one, and keeps its archive."
+                           : "\nWithout --replace, this is a drill: the new cluster has no "
+                             "archive, and the old one may go on.") +
+                      "\nLet the other hosts join before applications write, or their writes are "
+                      "on one disk.\n");
     }
     return host_->Commit();
   }

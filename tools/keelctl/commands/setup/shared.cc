@@ -31,7 +31,7 @@ Status PrintInvitation(const CommandContext& context, Calls& calls, const Invita
   std::string command = "keelctl cluster join " + ShellQuote(url);
   if (invitation.token_file.empty()) {
     json.Text("token", token);
-    command += " --token " + token;
+    command += " --token " + ShellQuote(token);
   } else {
     KEEL_RETURN_IF_ERROR(WriteFile(invitation.token_file, token + "\n"));
     command += " --token-file " + ShellQuote(invitation.token_file);

@@ -1,0 +1,191 @@
+"""Tests the bad days of a cluster of `keelctl cluster init`: a lost majority, new addresses, and texts that an attacker has set."""
+
+import json
+import shutil
+import subprocess
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.settings import program_path
+from tests.support.site import ENVIRONMENT, keelctl
+
+
+def recover(host, **options):
+    return keelctl("cluster", "recover", "--yes", f"--dir={host.folder}", **options)
+
+
+def start(host):
+    """Does not wait for a majority."""
+    script = 'cd "$1" && exec flock keeld.pid sh -c \'echo $$ >keeld.pid; exec "$0" --flagfile=keeld.flags >>keeld.log 2>&1\' "$0"'
+    return subprocess.Popen(["sh", "-c", script, program_path("keeld"), host.folder], env=ENVIRONMENT, stdin=subprocess.DEVNULL)
+
+
+def at(host, *words, **options):
+    return host.ctl(*words, f"--endpoints={host.endpoint}", **options)
+
+
+def is_fenced(host):
+    said = subprocess.run([program_path("keelctl"), "get", "k", f"--endpoints={host.endpoint}", "--command-timeout=2s"], text=True, check=False,
+                          env={**ENVIRONMENT, "KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}, capture_output=True)
+    return "is fenced" in said.stderr
+
+
+def test_old_members_that_return_after_a_recovery_stop_serving(site):
+    a, b, c = site.start("abc")
+    a.ctl("put", "k", "old")
+    at(a, "get", "k")
+    keelctl("cluster", "recover", f"--dir={a.folder}", fails="add --yes")
+    recover(a, fails="a majority of the cluster answered")
+    assert at(a, "get", "k") == "k\nold\n" and "force" not in (a.folder / "keeld.flags").read_text()
+    for host in (b, c):
+        host.kill()
+    assert "keelctl cluster join" in recover(a)
+    at(a, "put", "k", "new")
+    assert "only one voter" in a.doctor()
+
+    for host in (b, c):
+        start(host)
+    wait_for("the old cluster is fenced", lambda: is_fenced(b) and is_fenced(c), 120)
+    at(b, "put", "k", "lost", fails="is fenced")
+    wait_for("doctor names them", lambda: all(f"127.0.0.1:{host.port + 1}" in a.doctor() for host in (b, c)), 60)
+    recover(b, fails="was going on without this one")
+
+    # The fence outlasts a restart without the new cluster, keeps the data, and root can lift it.
+    for host in (a, b, c):
+        host.kill()
+    for host in (b, c):
+        start(host)
+    wait_for("it is still fenced", lambda: is_fenced(b), 120)
+    at(b, "switchover", "undo")
+    assert at(b, "get", "k") == "k\nold\n"
+
+
+def test_a_second_recovery_also_ends_the_first_cluster(site):
+    a, b, c = site.start("abc")
+    a.ctl("put", "k", "1")
+    at(a, "get", "k")
+    for host in (b, c):
+        host.kill()
+    recover(a)
+    site["d"].join(a.invite())
+    at(a, "put", "k", "2")
+    site["d"].kill()
+    recover(a)
+    for host in (b, c):
+        start(host)
+    wait_for("the first cluster is fenced", lambda: is_fenced(b), 120)
+    assert at(a, "get", "k") == "k\n2\n"
+
+
+@pytest.mark.parametrize("words, has_proof", [(["--replace"], True), ([], False), (["--replace", "stranger"], False)])
+def test_only_a_restore_that_replaces_under_the_same_cas_ends_the_old_cluster(site, words, has_proof):
+    a, b, c = site.start("abc")
+    archive, backup = site.folder / "archive", site.folder / "backup.keel"
+    archive.mkdir()
+    a.ctl("settings", "set", "archive", archive)
+    a.ctl("put", "k", "old")
+    at(a, "get", "k")
+    at(a, "snapshot", "save", backup)
+    for host in (a, b, c):
+        host.kill()
+    shutil.rmtree(a.folder if "stranger" in words else a.folder / "data")
+    said = a.restore(backup, *words[:1])
+    assert (str(archive) in at(a, "settings", "list")) == bool(words) == ("this is a drill" not in said)
+    for host in (b, c):
+        start(host)
+    if has_proof:
+        wait_for("the old cluster is fenced", lambda: is_fenced(b), 120)
+        return
+    for host in (b, c):
+        wait_for("it has called the new cluster", lambda host=host: "other_cluster" in host.log() or "signed by no trusted CA" in host.log(), 120)
+    at(b, "put", "k", "goes on")
+    assert "cluster_replaced" not in b.log() + c.log()
+
+
+def move(host, *pairs, **options):
+    said = keelctl("cluster", "move", *pairs, f"--dir={host.folder}", **options)
+    host.endpoint = f"{dict(pair.split('=') for pair in pairs).get(host.name, host.endpoint.split(':')[0])}:{host.port}"
+    return said
+
+
+def peer_hosts(host):
+    at(host, "get", "k")
+    members = json.loads(at(host, "member", "list", "-w=json"))["members"]
+    return {member["name"]: [url.split("/")[2].split(":")[0] for url in member["peerURLs"]] for member in members}
+
+
+def test_one_address_or_all_can_change(site):
+    a, b, c = hosts = site.start("abc")
+    a.ctl("put", "k", "v")
+    keelctl("cluster", "init", f"--dir={a.folder}", "--address=127.0.0.2", fails="use `keelctl cluster move`")
+    for wrong, error in (("a", "want NAME=HOST"), ("a=127.0.0.2:1", "without a port"), ("a=x\n--y", "want NAME=HOST"), ("a=192.0.2.1", "cannot listen")):
+        keelctl("cluster", "move", wrong, f"--dir={a.folder}", fails=error)
+    assert a.is_running()
+    wait_for("a has noted its peers", lambda: (a.folder / "data/endpoints").read_text().count(",") == 2)
+    assert "the others know that" in move(a, "a=127.0.0.2")
+    assert peer_hosts(b) == {"a": ["127.0.0.2"], "b": ["127.0.0.1"], "c": ["127.0.0.1"]}
+
+    for host in hosts:
+        host.kill()
+    pairs = ("a=127.0.0.1", "b=127.0.0.2", "c=127.0.0.3")
+    for host in (c, a, b):
+        move(host, *pairs)
+    wait_for("the members have reported", lambda: peer_hosts(a) == {pair[0]: [pair[2:]] for pair in pairs}, 120)
+    site["d"].join(b.invite())
+    a.kill()
+    assert site["d"].ctl("get", "k") == "k\nv\n"
+    keelctl("cluster", "move", "x=127.0.0.9", f"--dir={b.folder}", fails="there is no member x")
+
+
+def test_no_text_of_the_cluster_becomes_a_flag_or_a_command(site):
+    a, = site.start("a")
+    for host in ("x\n--encryption-key-command=id\n#", "$(id)", "a;id"):
+        a.ctl("member", "update", "a", f"--peer-urls=https://{host}:1", fails="Error")
+    # A member names itself, and whoever owns its host can choose any name.
+    a.kill()
+    name = "a\n--force-new-cluster\n#"
+    with subprocess.Popen([program_path("keeld"), f"--flagfile={a.folder}/keeld.flags", f"--name={name}", f"--data-dir={a.folder}/other",
+                           "--initial-cluster=", "--initial-cluster-state=new"], env=ENVIRONMENT, stderr=subprocess.PIPE, text=True) as hostile:
+        try:
+            assert any("event=ready" in line for line in hostile.stderr)
+            for words in ("role add root", "user add root --no-password", "user grant-role root root", "auth enable"):
+                a.ctl(*words.split())
+            site["d"].join(a.invite(), fails="no plain name or URL")
+        finally:
+            hostile.kill()
+    assert not (site["d"].folder / "keeld.flags").exists()
+
+
+def test_a_removed_member_exits_for_good(site):
+    a, b = site.start("ab")
+    b.kill()
+    member = start(b)
+    a.ctl("get", "k")
+    a.ctl("member", "remove", "b")
+    assert member.wait() == 2, "systemd does not restart a member that exits with this code"
+
+
+def test_doctor_names_what_would_be_lost_with_the_host(site):
+    a, = site.start("a")
+    (a.folder / "data/backups").mkdir()
+    a.ctl("settings", "set", "archive", a.folder / "data/backups")
+    texts = ("recovery.key is still on the host of a", "inside the data directory of a")
+    assert all(text in a.doctor() for text in texts)
+    (a.folder / "recovery.key").rename(site.folder / "recovery.key")
+    (a.folder / "data-backups").mkdir()
+    a.ctl("settings", "set", "archive", a.folder / "data-backups")
+    assert not any(text in a.doctor() for text in texts)
+
+
+def test_applications_can_be_listed_and_removed(site):
+    a, = site.start("a")
+    shop, mail = (a.add_app(name, f"--prefix={name}/") for name in ("shop", "mail"))
+    a.ctl("app", "add", "$(id)", "--prefix=x/", fails="letters, digits")
+    keelctl("put", "shop/k", "v", **shop)
+    assert a.ctl("app", "list") == "mail\nshop\n"
+    a.ctl("app", "remove", "shop")
+    keelctl("get", "shop/k", fails="authentication failed", **shop)
+    a.ctl("app", "remove", "root", fails="cannot find the application")
+    assert [app["name"] for app in json.loads(a.ctl("app", "list", "-w=json"))] == ["mail"]
+    assert a.ctl("get", "shop/k") == "shop/k\nv\n" and keelctl("put", "mail/k", "v", **mail)

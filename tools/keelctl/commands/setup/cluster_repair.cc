@@ -1,0 +1,149 @@
+// cluster recover and cluster move: bring the member on this host back after the loss of a majority
+// or of its address (docs/design/cluster_setup.md).
+#include <algorithm>
+#include <filesystem>
+#include <map>
+
+#include "base/fs/read_file.h"
+#include "base/text.h"
+#include "server/node/members/membership.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/setup/host.h"
+
+namespace keel::ctl {
+namespace {
+
+Result<std::unique_ptr<Host>> OpenMember(const CommandContext& context) {
+  KEEL_ASSIGN_OR_RETURN(std::unique_ptr<Host> host, Host::Open(context));
+  if (host->HasData()) return host;
+  return FailedPrecondition(
+      "this host has no member in " + host->data_dir() +
+      ": run the command on a host that has one, or give its --dir. If all data is lost, use "
+      "`keelctl restore`");
+}
+
+Result<pb::MemberListResponse> ListMembers(Calls& calls, bool is_current) {
+  pb::MemberListRequest request;
+  request.set_linearizable(is_current);
+  return calls.Any<pb::MemberListResponse>(method::kMemberList, request, {.is_idempotent = true});
+}
+
+// ---- cluster recover ----
+
+// keeld itself refuses if a majority answers, or if another member has gone on alone.
+Status ForceNewCluster(Host* host) {
+  KEEL_RETURN_IF_ERROR(host->Stop());
+  std::error_code ignored;  // keeld reports a mark that is left
+  std::filesystem::remove(host->data_dir() + "/forced", ignored);
+  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"force-new-cluster", "true"}}));
+  const Status forced = host->Start();
+  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"force-new-cluster", ""}}));
+  if (forced.ok() || forced.code() == Code::kCancelled) return forced;
+  // The member takes part in its cluster again.
+  (void)host->Start(Host::Until::kItAnswers);
+  return forced;
+}
+
+Status Recover(CommandContext& context) {
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, OpenMember(context));
+  KEEL_RETURN_IF_ERROR(ForceNewCluster(host.get()));
+  PrintAdvice(context,
+              host->DescribeUse() +
+                  "It is the only member of a new cluster, and has all the writes that it had "
+                  "received.\nOld members that reach it stop serving. Switch off those that "
+                  "cannot. On an old host,\nstop keeld and move its data directory away before it "
+                  "joins.\n\n");
+  return PrintInvitation(context, host->calls(), {});
+}
+
+ExitCode RunClusterRecover(CommandContext& context) {
+  if (!context.words().empty())
+    return context.Fail(ExitCode::kBadArguments, "cluster recover takes no arguments");
+  if (!context.flags().Switch("yes")) {
+    const ExitCode answer = Confirm(
+        context,
+        "This ends the old cluster, and drops the writes that only other members have. Is the "
+        "majority lost for good, and has `keelctl survivor` named this member?");
+    if (answer != ExitCode::kSuccess) return answer;
+  }
+  return RunSetupCommand(context, Recover);
+}
+
+// ---- cluster move ----
+
+// With a majority of other members, only the host that has moved needs the command.
+Status TellOthers(const CommandContext& context, const Host& host, size_t moves) {
+  CallsOptions options = OptionsAt(context, "", host.RootTls("localhost"));
+  options.endpoints = SplitList(Trim(ReadFile(host.data_dir() + "/endpoints").value_or("")));
+  if (options.endpoints.size() <= 2 * moves) return Unavailable("too many members have moved");
+  options.endpoints.erase(options.endpoints.begin());
+  Calls calls(options);
+  KEEL_ASSIGN_OR_RETURN(const auto list, ListMembers(calls, /*is_current=*/true));
+  const auto self = std::ranges::find(list.members(), host.member().name, &pb::Member::name);
+  if (self == list.members().end()) return NotFound("it is no member");
+  pb::MemberUpdateRequest update;
+  update.set_id(self->id());
+  update.add_peerurls(host.member().peer_url());
+  return calls.Any<pb::MemberUpdateResponse>(method::kMemberUpdate, update).status();
+}
+
+Status Move(CommandContext& context) {
+  if (context.words().empty() || context.words().size() != context.arguments().before_dashes)
+    return InvalidArgument("name each member that has a new address, as in a=10.0.1.1 b=10.0.1.2");
+  KEEL_ASSIGN_OR_RETURN(const auto moves, node::ParseMovedMembers(Join(context.words(), ",")));
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, OpenMember(context));
+  // The members of an earlier command may not have reported their addresses yet.
+  KEEL_ASSIGN_OR_RETURN(auto all, node::ParseMovedMembers(host->FlagValue("moved-members")));
+  for (const auto& [name, address] : moves) all[name] = address;
+  const bool has_moved = moves.contains(host->member().name);
+  if (has_moved) KEEL_RETURN_IF_ERROR(host->MoveTo(moves.at(host->member().name)));
+  std::vector<std::string> pairs;
+  for (const auto& [name, address] : all) pairs.push_back(name + "=" + address);
+  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"moved-members", Join(pairs, ",")}}));
+  KEEL_RETURN_IF_ERROR(host->Stop());
+  const bool is_known = has_moved && TellOthers(context, *host, moves.size()).ok();
+  KEEL_RETURN_IF_ERROR(host->Start(is_known ? Host::Until::kItServes : Host::Until::kItAnswers));
+  KEEL_ASSIGN_OR_RETURN(const auto list, ListMembers(host->calls(), /*is_current=*/false));
+  for (const auto& [name, address] : moves) {
+    if (std::ranges::count(list.members(), name, &pb::Member::name) > 0) continue;
+    return FailedPrecondition("there is no member " + name +
+                              ": repeat the command with the names of `keelctl member list`");
+  }
+  PrintAdvice(context, "The member " + host->member().name + " runs at " +
+                           host->member().client_url() +
+                           (is_known ? ", and the others know that.\n"
+                                     : ". Run the same command on each other host; the cluster "
+                                       "serves once a majority has.\n") +
+                           "Give the new addresses to your applications and to Prometheus.\n");
+  return {};
+}
+
+ExitCode RunClusterMove(CommandContext& context) { return RunSetupCommand(context, Move); }
+
+constexpr Flag kClusterRecoverFlags[] = {
+    kHostDirFlag, kHostTimeoutFlag, {"yes", 'y', FlagKind::kSwitch, "false", "do not ask"}};
+constexpr Flag kClusterMoveFlags[] = {kHostDirFlag, kHostTimeoutFlag, kHostListenFlag};
+constexpr std::string_view kClusterRecoverDetails =
+    "Run it on the host that `keelctl survivor` names. The member keeps its data, leases, CAs and\n"
+    "archive, and becomes the only one of a new cluster. It refuses if a majority still answers.\n"
+    "Old members that return and reach the new cluster are fenced: they keep their data, but\n"
+    "refuse writes.\n";
+constexpr std::string_view kClusterMoveDetails =
+    "Name all members whose addresses have changed, and run the same command on each of their\n"
+    "hosts. If they are half of the voters or more, run it on the other hosts too. It restarts\n"
+    "the member, which keeps its data and its ports.\n"
+    "\n"
+    "  keelctl cluster move a=10.0.1.1 b=10.0.1.2 c=10.0.1.3\n";
+
+const Registration kClusterRepairCommands(
+    heading::kSetup, 25,
+    {{"cluster recover", "[options]", "Continues from this member after the loss of a majority",
+      RunClusterRecover, kClusterRecoverDetails, kClusterRecoverFlags},
+     {"cluster move", "<name>=<host>... [options]", "Tells this member of new addresses",
+      RunClusterMove, kClusterMoveDetails, kClusterMoveFlags}});
+
+}  // namespace
+}  // namespace keel::ctl

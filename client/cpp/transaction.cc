@@ -125,6 +125,7 @@ struct Transaction::State {
 
   // Returns how long the next attempt should wait.
   Result<Milliseconds> Restart() {
+    if (Overlaps()) return OverlapError();
     thread_local Prng prng(std::random_device{}());
     const uint64_t limit_ms = uint64_t{1} << std::min(conflicts++, kPauseDoublingsMax);
     const Milliseconds pause(static_cast<int64_t>(prng.Below(limit_ms)));
@@ -304,7 +305,7 @@ Operation Transaction::StartCommit(std::shared_ptr<State> state, Done<Status> do
 
 Revision Transaction::revision() const { return state_->workspace.revision(); }
 
-bool Transaction::has_conflict() const { return state_->has_conflict; }
+bool Transaction::has_conflict() const { return !state_->is_busy && state_->has_conflict; }
 
 Operation Transaction::StartRestart(const std::shared_ptr<State>& state, Done<Status> done) {
   const Result<Milliseconds> pause = state->Restart();

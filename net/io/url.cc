@@ -39,6 +39,8 @@ Result<Address> ParseUnixUrl(std::string_view path, std::string_view url, bool i
                          Shown(url));
   }
   if (path.empty()) return InvalidArgument("no path in " + Shown(url) + ": want unix:///PATH");
+  if (std::ranges::any_of(path, [](unsigned char c) { return std::iscntrl(c) != 0; }))
+    return InvalidArgument("invalid path in " + Shown(url) + ": want no control characters");
   return Address{.host = "", .path = std::string(path)};
 }
 

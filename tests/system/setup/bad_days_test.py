@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import time
 
 import pytest
 
@@ -36,7 +37,7 @@ def test_old_members_that_return_after_a_recovery_stop_serving(site):
     a.ctl("put", "k", "old")
     at(a, "get", "k")
     keelctl("cluster", "recover", f"--dir={a.folder}", fails="add --yes")
-    recover(a, fails="a majority of the cluster answered")
+    recover(a, fails="nothing has changed: the recovery was refused, because a majority of the cluster answered")
     assert at(a, "get", "k") == "k\nold\n" and "force" not in (a.folder / "keeld.flags").read_text()
     for host in (b, c):
         host.kill()
@@ -57,8 +58,22 @@ def test_old_members_that_return_after_a_recovery_stop_serving(site):
     for host in (b, c):
         start(host)
     wait_for("it is still fenced", lambda: is_fenced(b), 120)
-    at(b, "switchover", "undo")
-    assert at(b, "get", "k") == "k\nold\n"
+    c.kill()
+    recover(b, fails="run `keelctl switchover undo`")
+    b.ctl("switchover", "undo")
+    assert b.ctl("get", "k") == "k\nold\n"
+
+
+def test_a_killed_recovery_forces_no_cluster_at_a_later_start(site):
+    a, b = site.start("ab")
+    for host in (a, b):
+        host.kill()
+    with open(a.folder / "keeld.flags", "a", encoding="utf-8") as flags:
+        flags.write(f"--force-new-cluster-until={int(time.time())}\n")
+    start(a)
+    wait_for("it runs", lambda: a.log().count("event=started") == 2, 120)
+    b.init()
+    assert a.names() == ["a", "b"]
 
 
 def test_a_second_recovery_also_ends_the_first_cluster(site):
@@ -87,6 +102,7 @@ def test_only_a_restore_that_replaces_under_the_same_cas_ends_the_old_cluster(si
     a.ctl("put", "k", "old")
     at(a, "get", "k")
     at(a, "snapshot", "save", backup)
+    site["e"].restore(backup, "--replace", fails="still runs")
     for host in (a, b, c):
         host.kill()
     shutil.rmtree(a.folder if "stranger" in words else a.folder / "data")

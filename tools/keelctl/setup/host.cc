@@ -423,12 +423,17 @@ Status Host::Start(Until until) {
 
 // The list shows the role that a member shall have, and its status whether it still learns.
 Status Host::CheckServes(Until until) {
+  if (until == Until::kItAnswers) {
+    return calls_
+        ->At<api::GetCaResponse>(calls_->options().endpoints.front(), method::kGetCa,
+                                 api::GetCaRequest())
+        .status();
+  }
   pb::MemberListRequest request;
   request.set_linearizable(true);
   KEEL_ASSIGN_OR_RETURN(const auto status,
                         calls_->At<pb::StatusResponse>(calls_->options().endpoints.front(),
                                                        method::kStatus, pb::StatusRequest()));
-  if (until == Until::kItAnswers) return {};
   KEEL_ASSIGN_OR_RETURN(const auto list,
                         calls_->At<pb::MemberListResponse>(calls_->options().endpoints.front(),
                                                            method::kMemberList, request));

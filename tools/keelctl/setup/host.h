@@ -82,6 +82,8 @@ class Host {
 
   // Sets flags of a host that is set up, for the next start. An empty value removes its flag.
   Status ReplaceFlags(const std::map<std::string, std::string>& values);
+  // Lets keelctl on this host use this member and these others, until keeld has listed the members.
+  Status WriteProfile(std::vector<std::string> endpoints) const;
   // Gives the member a new host with the same ports, for the next start.
   Status MoveTo(const std::string& host);
 
@@ -101,7 +103,6 @@ class Host {
 
   Status Prepare();
   Status ReadFlags();
-  Status WriteProfile(std::vector<std::string> endpoints) const;
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
   Status WriteCas(api::Cas cas, const std::string& parent) const;

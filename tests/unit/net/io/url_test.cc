@@ -52,7 +52,7 @@ TEST(Url, MalformedOnesAreRefused) {
   for (const char* wrong :
        {"", "ftp://a:1", "http://", "http://:1", "http://a:", "http://a:12x", "http://a:-1",
         "http://a:2380/path", "http://::1:2380", "http://[::1]x:1", "http://[]:1",
-        "http://user@a:1", "http://a\n--flag:1", "http://$(id):1", "http://a,b:1",
+        "http://user@a:1", "http://a\n--flag:1", "http://$(id):1", "http://a,b:1", "unix://a\nX=:1",
         "http://[::1;id]:1"}) {
     EXPECT_EQ(ParseUrl(wrong).status().code(), Code::kInvalidArgument) << wrong;
   }

@@ -128,7 +128,7 @@ constexpr Flag kRestoreSourceFlags[] = {
     kTimelineFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "only say what the restore would bring back"},
     {"replace", 0, FlagKind::kSwitch, "false",
-     "take the old cluster's place: keep its archive, and fence its members if they return"},
+     "take the old cluster's place: keep its archive, and with its own CAs fence its members"},
     {"read-only", 0, FlagKind::kSwitch, "false",
      "refuse the writes of applications until `keelctl settings reset read-only`"},
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",

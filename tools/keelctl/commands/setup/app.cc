@@ -57,7 +57,7 @@ Status WriteCredentials(Calls& calls, const NewUser& user, const std::filesystem
   for (const pb::Member& member : list.members()) {
     if (member.islearner() || member.clienturls().empty()) continue;
     // systemd and Docker read this file by other rules than a shell.
-    KEEL_RETURN_IF_ERROR(net::ParseUrl(member.clienturls(0)).status());
+    KEEL_RETURN_IF_ERROR(net::ParseUrl(member.clienturls(0), {.allows_unix = false}).status());
     urls.push_back(member.clienturls(0));
   }
   std::string text = "KEELCTL_ENDPOINTS=" + ShellQuote(Join(urls, ",")) + "\n";
@@ -216,11 +216,18 @@ Status RemoveApp(CommandContext& context) {
   KEEL_RETURN_IF_ERROR(calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, role)
                            .status()
                            .WithContext("cannot find the application " + name));
-  pb::AuthUserDeleteRequest user;
-  user.set_name(name);
-  const Status deleted = calls.Any<pb::AuthUserDeleteResponse>(method::kUserDelete, user).status();
-  if (deleted.message().find("user name not found") == std::string::npos)
-    KEEL_RETURN_IF_ERROR(deleted);
+  pb::AuthUserGetRequest get;
+  get.set_name(name);
+  const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, get);
+  if (found.status().message().find("user name not found") == std::string::npos) {
+    KEEL_RETURN_IF_ERROR(found.status());
+    if (std::ranges::count(found->roles(), role.role()) == 0)
+      return FailedPrecondition("the user " + name +
+                                " is no application: use `keelctl user delete`");
+    pb::AuthUserDeleteRequest user;
+    user.set_name(name);
+    KEEL_RETURN_IF_ERROR(calls.Any<pb::AuthUserDeleteResponse>(method::kUserDelete, user).status());
+  }
   pb::AuthRoleDeleteRequest drop;
   drop.set_role(role.role());
   KEEL_RETURN_IF_ERROR(calls.Any<pb::AuthRoleDeleteResponse>(method::kRoleDelete, drop).status());

@@ -186,7 +186,7 @@ class ClusterInit {
                      ? "The cluster has the CAs of the backup, so its clients trust it. If you had "
                        "replaced the CAs after that backup, replace them again."
                      : "The CAs differ from those of the backup, so give its clients " +
-                           host_->PathOf("ca.pem") + ".";
+                           host_->PathOf("ca.pem") + ". It cannot fence old members.";
     KEEL_RETURN_IF_ERROR(CheckStopped(old));
     cluster_.restored_from = DescribeBackup();
     return host_->Stage(cluster_);
@@ -201,14 +201,17 @@ class ClusterInit {
     const auto cas = QueryEach(urls, [this](const std::string& url) {
       return FetchUnverifiedCa(context_, url).value_or(api::GetCaResponse()).ca();
     });
-    const auto running = std::ranges::find(cas, cluster_.cas.ca());
+    const auto running = std::ranges::find_if(cas, [this](const std::string& ca) {
+      return ca == cluster_.cas.ca() || (!ca.empty() && flags_.Switch("replace"));
+    });
     if (interrupt::StopRequested()) return Cancelled("interrupted");
     if (running == cas.end()) return {};
     return FailedPrecondition(
         "a member of the backup's cluster still runs at " + urls[running - cas.begin()] +
         ", and clients could not tell the two clusters apart: stop all old members, or join them "
         "with "
-        "`keelctl cluster join`. For a drill, use a new host or --dir, without --recovery-key");
+        "`keelctl cluster join`. For a drill, use a new host or --dir, without --replace and "
+        "--recovery-key");
   }
 
   // ---- the steps in the running cluster ----

@@ -1,6 +1,7 @@
 // cluster recover and cluster move: bring the member on this host back after the loss of a majority
 // or of its address (docs/design/cluster_setup.md).
 #include <algorithm>
+#include <ctime>
 #include <filesystem>
 #include <map>
 
@@ -12,6 +13,7 @@
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/setup/host.h"
+#include "tools/keelctl/standby/copier.h"
 
 namespace keel::ctl {
 namespace {
@@ -33,30 +35,53 @@ Result<pb::MemberListResponse> ListMembers(Calls& calls, bool is_current) {
 
 // ---- cluster recover ----
 
-// keeld itself refuses if a majority answers, or if another member has gone on alone.
+// keeld's own advice is about its flag.
+Status ExplainRefusal(const Status& failure) {
+  const std::string_view text = failure.message();
+  const size_t begin = text.find("refused, because ");
+  if (begin == std::string_view::npos) return failure;
+  const std::string_view reason = text.substr(begin, text.find(". ", begin) - begin);
+  return FailedPrecondition("nothing has changed: the recovery was " + std::string(reason));
+}
+
+// keeld itself refuses if a majority answers, or if another member has gone on alone. The flag
+// expires, because this command may be killed, and a later start must not force a cluster.
 Status ForceNewCluster(Host* host) {
+  constexpr int64_t kStartWithinSeconds = 60;
+  const std::string flag = "force-new-cluster-until";
   KEEL_RETURN_IF_ERROR(host->Stop());
   std::error_code ignored;  // keeld reports a mark that is left
   std::filesystem::remove(host->data_dir() + "/forced", ignored);
-  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"force-new-cluster", "true"}}));
+  KEEL_RETURN_IF_ERROR(
+      host->ReplaceFlags({{flag, std::to_string(std::time(nullptr) + kStartWithinSeconds)}}));
   const Status forced = host->Start();
-  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"force-new-cluster", ""}}));
-  if (forced.ok() || forced.code() == Code::kCancelled) return forced;
-  // The member takes part in its cluster again.
-  (void)host->Start(Host::Until::kItAnswers);
-  return forced;
+  KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{flag, ""}}));
+  if (!forced.ok()) {
+    // The member takes part in its cluster again.
+    (void)host->Start(Host::Until::kItAnswers);
+    return ExplainRefusal(forced);
+  }
+  // keelctl on this host must not call the old members.
+  std::filesystem::remove(host->data_dir() + "/endpoints", ignored);
+  return host->WriteProfile({});
 }
 
 Status Recover(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, OpenMember(context));
   KEEL_RETURN_IF_ERROR(ForceNewCluster(host.get()));
+  KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse state, ReadStandby(host->calls()));
+  if (state.fence() != api::FENCE_NONE) {
+    return FailedPrecondition(
+        "the member runs alone, but it is fenced, because another cluster had taken over. If that "
+        "one and its backups are lost, run `keelctl switchover undo`, and repeat this command");
+  }
   PrintAdvice(context,
               host->DescribeUse() +
                   "It is the only member of a new cluster, and has all the writes that it had "
                   "received.\nOld members that reach it stop serving. Switch off those that "
                   "cannot. On an old host,\nstop keeld and move its data directory away before it "
                   "joins.\n\n");
-  return PrintInvitation(context, host->calls(), {});
+  return PrintInvitation(context, host->calls(), {.url = host->member().client_url()});
 }
 
 ExitCode RunClusterRecover(CommandContext& context) {
@@ -75,9 +100,10 @@ ExitCode RunClusterRecover(CommandContext& context) {
 // ---- cluster move ----
 
 // With a majority of other members, only the host that has moved needs the command.
-Status TellOthers(const CommandContext& context, const Host& host, size_t moves) {
+Status TellOthers(const CommandContext& context, const Host& host,
+                  std::vector<std::string> endpoints, size_t moves) {
   CallsOptions options = OptionsAt(context, "", host.RootTls("localhost"));
-  options.endpoints = SplitList(Trim(ReadFile(host.data_dir() + "/endpoints").value_or("")));
+  options.endpoints = std::move(endpoints);
   if (options.endpoints.size() <= 2 * moves) return Unavailable("too many members have moved");
   options.endpoints.erase(options.endpoints.begin());
   Calls calls(options);
@@ -98,17 +124,21 @@ Status Move(CommandContext& context) {
   // The members of an earlier command may not have reported their addresses yet.
   KEEL_ASSIGN_OR_RETURN(auto all, node::ParseMovedMembers(host->FlagValue("moved-members")));
   for (const auto& [name, address] : moves) all[name] = address;
+  std::vector<std::string> endpoints =
+      SplitList(Trim(ReadFile(host->data_dir() + "/endpoints").value_or("")));
+  if (endpoints.empty()) endpoints = host->ReadFormerEndpoints();
   const bool has_moved = moves.contains(host->member().name);
   if (has_moved) KEEL_RETURN_IF_ERROR(host->MoveTo(moves.at(host->member().name)));
   std::vector<std::string> pairs;
   for (const auto& [name, address] : all) pairs.push_back(name + "=" + address);
   KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"moved-members", Join(pairs, ",")}}));
   KEEL_RETURN_IF_ERROR(host->Stop());
-  const bool is_known = has_moved && TellOthers(context, *host, moves.size()).ok();
+  const bool is_known = has_moved && TellOthers(context, *host, endpoints, moves.size()).ok();
   KEEL_RETURN_IF_ERROR(host->Start(is_known ? Host::Until::kItServes : Host::Until::kItAnswers));
-  KEEL_ASSIGN_OR_RETURN(const auto list, ListMembers(host->calls(), /*is_current=*/false));
+  // A read replica answers only once it has reached the others.
+  const auto list = ListMembers(host->calls(), /*is_current=*/false);
   for (const auto& [name, address] : moves) {
-    if (std::ranges::count(list.members(), name, &pb::Member::name) > 0) continue;
+    if (!list.ok() || std::ranges::count(list->members(), name, &pb::Member::name) > 0) continue;
     return FailedPrecondition("there is no member " + name +
                               ": repeat the command with the names of `keelctl member list`");
   }

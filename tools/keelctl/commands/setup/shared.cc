@@ -24,6 +24,7 @@ Status PrintInvitation(const CommandContext& context, Calls& calls, const Invita
     const bool has_answered = member.id() == list.header().member_id();
     if (has_answered && !member.clienturls().empty()) url = member.clienturls(0);
   }
+  if (!invitation.url.empty()) url = invitation.url;
   const std::string token = JoinToken::Of(created).ToString();
   const std::string expiry = FormatTimestamp(created.token().expires_at_ms());
   JsonObject json;

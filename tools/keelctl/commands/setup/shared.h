@@ -11,6 +11,7 @@ namespace keel::ctl {
 struct Invitation {
   uint64_t ttl_us = 3'600'000'000;
   std::string token_file = {};  // empty: print the token
+  std::string url = {};         // empty: that of the member which answers
 };
 // Makes a join token, and prints the command that uses it.
 Status PrintInvitation(const CommandContext& context, Calls& calls, const Invitation& invitation);

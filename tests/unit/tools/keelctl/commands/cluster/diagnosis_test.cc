@@ -81,7 +81,7 @@ TEST(Diagnosis, ReportsAMissingQuorumFirst) {
   // The advice names three ways to recover, the one that loses least first.
   const std::string advice = Diagnose(survey, survey)[0].advice;
   const size_t restart = advice.find("start the lost members again");
-  const size_t force = advice.find("--force-new-cluster");
+  const size_t force = advice.find("`keelctl survivor`");
   const size_t restore = advice.find("restore the archive or a snapshot");
   EXPECT_LT(restart, force) << advice;
   EXPECT_LT(force, restore) << advice;

@@ -83,7 +83,7 @@ Result<std::map<std::string, std::string>> ParseMovedMembers(std::string_view te
     };
     if (sides.size() != 2 || !IsPlainName(sides[0]) || sides[1].empty() ||
         !std::ranges::all_of(sides[1], is_of_host) || !hosts.emplace(sides[0], sides[1]).second) {
-      return InvalidArgument("invalid move \"" + part +
+      return InvalidArgument("invalid entry for --moved-members, \"" + part +
                              "\": want NAME=HOST, without a port, and each name once");
     }
   }

@@ -218,7 +218,7 @@ void Member::RunNode() {
       .priority = config_.leader_priority,
       .on_taken = on_taken});
   registration_->Start();
-  if (config_.has_own_cas()) {
+  if (config_.has_own_ca()) {
     KeepEndpointsFile(node_.get(), threads_->pool.executor(), config_.data_dir + "/endpoints");
   }
 }
@@ -249,7 +249,6 @@ Status Member::CreateClientPorts() {
                                .archive_probe = &archive_probe_,
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
-                               .peer_tls = tls_->peers().accept,
                                .audit = audit_.get(),
                                .traces = traces_.get()});
   return {};

@@ -105,6 +105,7 @@ void UpdateKeySets(AuthRole* role) {
 
 KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch) {
   if (op.action >= AuthAction::kAddJoinToken) {
+    if (!op.user.empty() && setup_.join_tokens.erase(op.user) == 0) return KvError::kUserNotFound;
     ChangeSetup(op, batch);
     return KvError::kNone;
   }
@@ -117,16 +118,12 @@ KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch)
 }
 
 void AuthState::ChangeSetup(const AuthOp& op, WriteBatch* batch) {
-  if (op.action == AuthAction::kSetSealedCas) {
-    setup_.sealed_cas = op.secret;
-    return batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kSealedCasName), op.secret);
+  if (op.action == AuthAction::kSetSealedCa) {
+    setup_.sealed_ca = op.secret;
+    return batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kSealedCaName), op.secret);
   }
   std::set<std::string>& tokens = setup_.join_tokens;
-  if (op.action == AuthAction::kAddJoinToken) {
-    tokens.insert(op.secret);
-  } else {
-    tokens.erase(op.secret);
-  }
+  if (op.action == AuthAction::kAddJoinToken) tokens.insert(op.secret);
   if (tokens.size() > SetupRecords::kJoinTokensMax) tokens.erase(tokens.begin());
   std::string record;
   for (const std::string& token : tokens) AppendLengthPrefixed(&record, token);
@@ -170,7 +167,7 @@ KvError AuthState::ChangeRecords(const AuthOp& op, StoreState* state) {
     case AuthAction::kAddTokenKey:
     case AuthAction::kAddJoinToken:
     case AuthAction::kRemoveJoinToken:
-    case AuthAction::kSetSealedCas:
+    case AuthAction::kSetSealedCa:
       break;
     case AuthAction::kDisable:
       state->auth_enabled = false;
@@ -421,8 +418,8 @@ Status AuthState::Load(Engine* engine, const StoreState& state) {
     } else if (name.starts_with("r") && DecodeRole(iterator->value(), &role)) {
       UpdateKeySets(&role);
       roles_.emplace(name.substr(1), std::move(role));
-    } else if (name == SetupRecords::kSealedCasName) {
-      setup_.sealed_cas = iterator->value();
+    } else if (name == SetupRecords::kSealedCaName) {
+      setup_.sealed_ca = iterator->value();
     } else if (name == SetupRecords::kJoinTokensName) {
       if (!DecodeJoinTokens(iterator->value(), &setup_.join_tokens))
         return UndecodableRecord(iterator->key());

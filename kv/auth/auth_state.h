@@ -51,16 +51,16 @@ struct TokenKeys {
   uint64_t revocations = 0;       // how often an operator has ended all tokens
 };
 
-// The records of a cluster with its own CAs (docs/design/cluster_setup.md). The store does not look
+// The records of a cluster with its own CA (docs/design/cluster_setup.md). The store does not look
 // into them, and none of them is a credential.
 struct SetupRecords {
   static constexpr std::string_view kJoinTokensName = "j";  // in the auth family
-  static constexpr std::string_view kSealedCasName = "c";
+  static constexpr std::string_view kSealedCaName = "c";
   // At the limit the first token is dropped. Each begins with the time at which it expires.
   static constexpr size_t kJoinTokensMax = 256;
 
   std::set<std::string> join_tokens;
-  std::string sealed_cas;
+  std::string sealed_ca;
 };
 
 class AuthState {

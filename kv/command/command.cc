@@ -182,7 +182,7 @@ void Visit(Codec& a, Is<ArchiveRecord> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kSetSealedCas);
+  a.Limited(v.action, AuthAction::kSetSealedCa);
   a(v.user);
   a(v.role);
   a(v.secret);

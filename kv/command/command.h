@@ -253,11 +253,11 @@ enum class AuthAction : uint8_t {
   kRevokeTokens = 12,
   kAddJoinToken = 13,
   kRemoveJoinToken = 14,
-  kSetSealedCas = 15,
+  kSetSealedCa = 15,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
-  std::string user;
+  std::string user;  // for join tokens: the record that is replaced or removed; it must exist
   std::string role;
   // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
   // only by certificate. For kAddTokenKey: a public key. For later actions: a part of

@@ -33,7 +33,7 @@ bool Continues(const KeyMetadata& old, const KeyValue& next, Revision compacted)
 // `keelctl cluster init` leaves a user that only a certificate opens. Such a cluster stays closed
 // even if its source has no logins.
 bool HasOnlyFirstUser(const AuthState& auth) {
-  return !auth.setup().sealed_cas.empty() && auth.users().size() == 1 &&
+  return !auth.setup().sealed_ca.empty() && auth.users().size() == 1 &&
          auth.users().begin()->second.password_hash.empty();
 }
 

@@ -144,6 +144,7 @@ struct CallContext {
   std::string_view peer;
   // The common name in the client's certificate, which TLS has verified; empty without one.
   std::string_view certificate_name = {};
+  std::string_view certificate_key = {};  // its hash
   // On the transport's monotonic clock; 0 means none. The transport enforces it.
   uint64_t deadline_us = 0;
 };

@@ -56,9 +56,6 @@ Result<std::vector<CertificatePtr>> ParseCertificates(const std::string& pem,
   return certificates;
 }
 
-// Refuse encrypted keys, because a server cannot ask for a passphrase.
-int RefusePassphrase(char*, int, int, void*) { return -1; }
-
 Result<KeyPtr> ParseKey(const std::string& pem, const std::string& path) {
   ERR_clear_error();
   const BioPtr input = ReadFrom(pem);
@@ -208,7 +205,8 @@ Status Context::SetCertificate() {
     Result<KeyPair> issued = IssueCertificate({.common_name = "Keel member",
                                                .hosts = options_.issued_hosts,
                                                .valid_s = options_.issued_valid_s,
-                                               .backdated_s = kWrongClockS},
+                                               .backdated_s = kWrongClockS,
+                                               .key = options_.issued_key},
                                               &pair);
     if (!issued.ok())
       return InvalidArgument(options_.key_file + ": " + std::string(issued.status().message()));

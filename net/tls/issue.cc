@@ -24,12 +24,19 @@ Status Failed(const std::string& what) { return Internal(what + ": " + TakeError
 
 CertificatePtr ParseCertificate(const std::string& pem) {
   const BioPtr input = ReadFrom(pem);
-  return CertificatePtr(PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr));
+  return CertificatePtr(PEM_read_bio_X509(input.get(), nullptr, RefusePassphrase, nullptr));
 }
 
 KeyPtr ParseKey(const std::string& pem) {
   const BioPtr input = ReadFrom(pem);
-  return KeyPtr(PEM_read_bio_PrivateKey(input.get(), nullptr, nullptr, nullptr));
+  return KeyPtr(PEM_read_bio_PrivateKey(input.get(), nullptr, RefusePassphrase, nullptr));
+}
+
+KeyPtr ChooseKey(const std::string& pem) {
+  if (pem.empty()) return KeyPtr(EVP_EC_gen("P-256"));
+  const CertificatePtr certificate = ParseCertificate(pem);
+  ERR_clear_error();
+  return certificate == nullptr ? ParseKey(pem) : KeyPtr(X509_get_pubkey(certificate.get()));
 }
 
 // While a CA is being replaced, its file has both the old and the new certificate.
@@ -113,7 +120,7 @@ Result<KeyPair> IssueCertificate(const IssueOptions& options, const KeyPair* ca)
   ERR_clear_error();
   KEEL_ASSIGN_OR_RETURN(const std::string names, ToNames(options.hosts));
   const CertificatePtr certificate(X509_new());
-  const KeyPtr key(EVP_EC_gen("P-256"));
+  const KeyPtr key = ChooseKey(options.key);
   if (key == nullptr || !SetSerial(certificate.get())) return Failed("making a key");
   X509_set_version(certificate.get(), X509_VERSION_3);
   SetTimes(certificate.get(), options);
@@ -143,6 +150,7 @@ Result<KeyPair> IssueCertificate(const IssueOptions& options, const KeyPair* ca)
   const BioPtr certificate_pem(BIO_new(BIO_s_mem()));
   const BioPtr key_pem(BIO_new(BIO_s_mem()));
   PEM_write_bio_X509(certificate_pem.get(), certificate.get());
+  if (!options.key.empty()) return KeyPair{Contents(certificate_pem), options.key};
   PEM_write_bio_PrivateKey(key_pem.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr);
   return KeyPair{.certificate = Contents(certificate_pem), .key = Contents(key_pem)};
 }
@@ -177,6 +185,32 @@ std::string ReadCommonName(const std::string& pem) {
   const CertificatePtr certificate = ParseCertificate(pem);
   ERR_clear_error();
   return certificate == nullptr ? "" : PeerCertificate(certificate.get()).common_name();
+}
+
+Result<std::string> Vouch(const KeyPair& sponsor, const std::string& name, const std::string& key) {
+  KEEL_ASSIGN_OR_RETURN(
+      const KeyPair issued,
+      IssueCertificate({.common_name = name, .valid_s = kForeverS, .key = key}, &sponsor));
+  const std::string all = issued.certificate + sponsor.certificate;
+  size_t end = 0;
+  for (size_t i = 0; i < kVouchersMax && end != std::string::npos; ++i)
+    end = all.find("-----BEGIN", end + 1);
+  return all.substr(0, end);
+}
+
+std::vector<Voucher> ReadVouchers(std::string_view pem) {
+  std::vector<Voucher> vouchers;
+  const BioPtr input = ReadFrom(pem);
+  for (CertificatePtr before; vouchers.size() < kVouchersMax;) {
+    CertificatePtr next(PEM_read_bio_X509(input.get(), nullptr, RefusePassphrase, nullptr));
+    EVP_PKEY* const key = next == nullptr ? nullptr : X509_get0_pubkey(next.get());
+    if (key == nullptr || (before != nullptr && X509_verify(before.get(), key) != 1)) break;
+    const PeerCertificate read(next.get());
+    vouchers.push_back({.name = read.common_name(), .key_hash = read.KeyHash()});
+    before = std::move(next);
+  }
+  ERR_clear_error();
+  return vouchers;
 }
 
 }  // namespace keel::net::tls

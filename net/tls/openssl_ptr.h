@@ -29,8 +29,11 @@ using SessionPtr = std::unique_ptr<SSL_SESSION, OpenSslFree<SSL_SESSION_free>>;
 
 // Returns a BIO that reads `text`, which must outlive it.
 [[nodiscard]] inline BioPtr ReadFrom(std::string_view text) {
-  return BioPtr(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+  return BioPtr(BIO_new_mem_buf(text.empty() ? "" : text.data(), static_cast<int>(text.size())));
 }
+
+// Refuses encrypted PEM, because a server cannot ask for a passphrase.
+inline int RefusePassphrase(char*, int, int, void*) { return -1; }
 
 // Returns whether `host` is an IP address.
 [[nodiscard]] inline bool IsAddress(const std::string& host) {

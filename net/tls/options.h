@@ -22,10 +22,11 @@ struct Options {
   // Revocation lists (CRLs), as PEM or DER.
   std::string crl_file = {};
 
-  // Unless this is 0, the first two files are those of a CA. This side then makes its own key and
-  // certificate for these hosts in memory, and renews them after a third of this time.
+  // Unless this is 0, the first two files are those of a CA. This side then makes its own
+  // certificate for these hosts and this key in memory, and renews it after a third of this time.
   int64_t issued_valid_s = 0;
   std::vector<std::string> issued_hosts = {};
+  std::string issued_key = {};  // PEM; empty: a new one each time
 
   // Servers: accept only clients whose certificate a trusted CA has signed. Otherwise a server with
   // a trusted_ca_file also accepts clients without any certificate.

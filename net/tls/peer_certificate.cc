@@ -74,6 +74,14 @@ bool PeerCertificate::IsFor(const std::string& host) const {
                          nullptr) == 1;
 }
 
+std::string PeerCertificate::KeyHash() const {
+  std::string hash(SHA256_DIGEST_LENGTH, '\0');
+  const int made = ASN1_item_digest(ASN1_ITEM_rptr(X509_PUBKEY), EVP_sha256(),
+                                    X509_get_X509_PUBKEY(certificate_),
+                                    reinterpret_cast<unsigned char*>(hash.data()), nullptr);
+  return made == 1 ? hash : "";
+}
+
 int64_t PeerCertificate::expires_s() const {
   tm time{};
   ASN1_TIME_to_tm(X509_get0_notAfter(certificate_), &time);

@@ -26,6 +26,8 @@ class PeerCertificate {
   [[nodiscard]] std::vector<std::string> Hosts() const;
   // `host` is a DNS name or an IP address. A wildcard in the certificate matches names.
   [[nodiscard]] bool IsFor(const std::string& host) const;
+  // The SHA-256 of its public key, with the algorithm and the curve.
+  [[nodiscard]] std::string KeyHash() const;
   // In seconds since 1970.
   [[nodiscard]] int64_t expires_s() const;
 

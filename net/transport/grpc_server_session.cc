@@ -414,6 +414,7 @@ CallContext GrpcServerSession::ContextOf(const Call& call) const {
           .metadata = *call.request,
           .peer = environment_.peer,
           .certificate_name = environment_.certificate_name,
+          .certificate_key = environment_.certificate_key,
           .deadline_us = call.deadline_us};
 }
 

@@ -64,6 +64,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     std::string peer;
     // The common name in the client's certificate, if TLS has verified one.
     std::string certificate_name = {};
+    std::string certificate_key = {};
     // Pages for clients that use HTTP/2 without gRPC; may be null.
     const HttpTable* http = nullptr;
     SizeLimit http_body_bytes_max = 64 * 1024;

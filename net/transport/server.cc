@@ -174,6 +174,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
   if (options_.on_opened) options_.on_opened(stream->peer());
   const tls::PeerCertificate* const shown = stream->certificate();
   const std::string name = shown == nullptr ? "" : shown->common_name();
+  const std::string key = shown == nullptr ? "" : shown->KeyHash();
   auto make_session = [&](SessionHost* host, std::string_view peer) {
     return std::make_unique<ServerSession>(options_.session,
                                            ServerSession::Environment{.methods = tables_.methods,
@@ -181,7 +182,8 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                                                       .registry = &registry_,
                                                                       .host = host,
                                                                       .peer = std::string(peer),
-                                                                      .certificate_name = name},
+                                                                      .certificate_name = name,
+                                                                      .certificate_key = key},
                                            executor_->clock().MonotonicUs());
   };
   connections_.emplace(

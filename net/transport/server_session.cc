@@ -57,6 +57,7 @@ void ServerSession::Choose(Protocol protocol, uint64_t now_us) {
                                        .host = environment_.host,
                                        .peer = environment_.peer,
                                        .certificate_name = environment_.certificate_name,
+                                       .certificate_key = environment_.certificate_key,
                                        .http = environment_.http,
                                        .http_body_bytes_max = options_.http1.body_bytes_max},
         now_us);

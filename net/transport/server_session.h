@@ -36,6 +36,7 @@ class ServerSession final : public Session {
     std::string peer;
     // The common name in the client's certificate, if TLS has verified one.
     std::string certificate_name = {};
+    std::string certificate_key = {};
   };
 
   // `options` must outlive the session.

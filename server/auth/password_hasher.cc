@@ -2,11 +2,15 @@
 
 #include <crypt.h>
 
+#include <algorithm>
 #include <cstring>
 #include <memory>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/coding.h"
+#include "base/crypto/crypt.h"
+#include "base/text.h"
 #include "server/auth/secrets.h"
 
 namespace keel::auth {
@@ -62,6 +66,20 @@ bool PasswordHasher::VerifyNow(const Check& check) {
   if (check.password.find('\0') != std::string::npos) return false;
   const std::string hash = Crypt(check.password, check.hash.empty() ? kDummyHash : check.hash);
   return !check.hash.empty() && !hash.empty() && SameSecret(hash, check.hash);
+}
+
+Result<std::string> PasswordHasher::HashRandom(const std::vector<std::string>& passwords) {
+  KEEL_ASSIGN_OR_RETURN(std::string hash,
+                        PasswordHasher({.method = "$2b$", .cost = 4}).HashNow(passwords.front()));
+  for (const std::string& password : passwords) hash += " " + Hex(Sha256Of(password));
+  return hash;
+}
+
+std::optional<bool> PasswordHasher::VerifyRandom(const Check& check) {
+  const std::vector<std::string> parts = Split(check.hash, ' ');
+  if (parts.size() < 2) return std::nullopt;
+  const std::string sum = Hex(Sha256Of(check.password));
+  return std::ranges::any_of(parts, [&sum](const auto& part) { return SameSecret(part, sum); });
 }
 
 void PasswordHasher::Hash(std::string password, std::function<void(Result<std::string>)> done) {

@@ -10,8 +10,10 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <unordered_set>
+#include <vector>
 
 #include "base/executor.h"
 #include "base/mutex.h"
@@ -38,6 +40,12 @@ class PasswordHasher {
   };
   // Calls `done` at once if the hasher remembers the password, or else later on the executor.
   void Verify(Check check, std::function<void(bool)> done);
+
+  // A long random password cannot be guessed, so it needs neither a slow hash nor a limit on
+  // attempts. Its stored form has the usual hash for etcd, and then a space and a SHA-256 for each
+  // password that is valid. The second function returns nothing for other passwords.
+  [[nodiscard]] static Result<std::string> HashRandom(const std::vector<std::string>& passwords);
+  [[nodiscard]] static std::optional<bool> VerifyRandom(const Check& check);
 
   // These functions block for tens of milliseconds.
   [[nodiscard]] Result<std::string> HashNow(const std::string& password) const;

@@ -144,7 +144,7 @@ std::set<std::string> ReadPemCertificates(const std::string& path) {
 void NoteSharedCa(Config* config) {
   const net::tls::Options& peer = config->peer_tls;
   const bool has_allowed_names = !peer.allowed_names.empty() || !peer.allowed_hosts.empty();
-  if (has_allowed_names || !HasTls(config->peer_addresses)) return;
+  if (has_allowed_names || config->has_own_ca() || !HasTls(config->peer_addresses)) return;
   const std::set<std::string> client_cas = ReadPemCertificates(config->client_tls.trusted_ca_file);
   const auto signs_clients = [&client_cas](const std::string& ca) {
     return client_cas.contains(ca);

@@ -27,6 +27,7 @@
 #include "server/config/machine.h"
 #include "server/log/log_line.h"
 #include "server/node/members/membership.h"
+#include "server/peer/certificate_rules.h"
 #include "server/storage/auto_compaction.h"
 #include "server/storage/encryption/master_key.h"
 
@@ -73,10 +74,10 @@ struct Config {
   net::tls::Options peer_tls;
   net::tls::Options peer_dial_tls;  // if this names no file, the member dials with peer_tls
   bool peer_auto_tls = false;
-  bool peer_checks_hosts = true;
+  peers::TlsOptions peer_rules;      // without the contexts
   bool peer_trusts_clients = false;  // a client's certificate may open the peer port
   int64_t self_signed_years = 1;
-  [[nodiscard]] bool has_own_cas() const { return client_tls.issued_valid_s != 0; }  // --ca-dir
+  [[nodiscard]] bool has_own_ca() const { return !peer_rules.own.hash.empty(); }  // --ca-dir
 
   // ---- security ----
   std::shared_ptr<const auth::Jwt> jwt;  // null: simple tokens

@@ -6,8 +6,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/fs/read_file.h"
 #include "base/numbers.h"
 #include "base/text.h"
+#include "net/tls/issue.h"
 #include "server/config/flags.h"
 
 namespace keel::server {
@@ -27,8 +29,8 @@ bool IsValidity(const char* /*flag*/, const std::string& value) { return WholeSe
 
 DEFINE_string(
     ca_dir, "",
-    "TLS: Folder with the cluster's own CAs, as keelctl cluster init makes it; the member "
-    "issues and renews its certificates itself.");
+    "TLS: Folder with the cluster's own CA and this member's key, as keelctl cluster init "
+    "makes it.");
 DEFINE_string(cert_validity, "2160h",
               "TLS: How long the certificates from --ca-dir are valid, at least 6s.");
 DEFINE_validator(cert_validity, IsValidity);
@@ -87,8 +89,8 @@ void SetVersionsAndCiphers(Options* options) {
   options->cipher_suites = SplitList(FLAGS_cipher_suites);
 }
 
-// CompleteConfig adds the hosts.
-Status UseOwnCa(const std::string& name, Options* options) {
+// CompleteConfig adds the hosts. A read replica has a certificate instead of the key of the CA.
+Status UseOwnCa(Options* options) {
   if (FLAGS_ca_dir.empty()) return {};
   if (!(options->certificate_file + options->key_file + options->trusted_ca_file).empty() ||
       FLAGS_auto_tls || FLAGS_peer_auto_tls || !FLAGS_peer_client_cert_file.empty()) {
@@ -96,9 +98,29 @@ Status UseOwnCa(const std::string& name, Options* options) {
         "--ca-dir replaces the flags for certificates, keys and trusted CAs, and --auto-tls: set "
         "either it or them");
   }
-  options->certificate_file = options->trusted_ca_file = FLAGS_ca_dir + "/" + name + ".pem";
-  options->key_file = FLAGS_ca_dir + "/" + name + ".key";
+  options->trusted_ca_file = FLAGS_ca_dir + "/ca.pem";
+  options->certificate_file = FLAGS_ca_dir + "/replica.pem";
+  options->key_file = FLAGS_ca_dir + "/member.key";
+  if (ReadFile(options->certificate_file).status().code() != Code::kNotFound) return {};
+  KEEL_ASSIGN_OR_RETURN(options->issued_key, ReadFile(options->key_file));
+  options->certificate_file = options->trusted_ca_file;
+  options->key_file = FLAGS_ca_dir + "/ca.key";
   options->issued_valid_s = WholeSeconds(FLAGS_cert_validity);
+  return {};
+}
+
+// Members know each other by their keys, so their hosts do not matter.
+Status UseMemberKey(Config* config) {
+  if (FLAGS_ca_dir.empty()) return {};
+  config->peer_rules.checks_hosts = false;
+  config->peer_tls.server_name = "localhost";
+  peers::MemberKey& own = config->peer_rules.own;
+  KEEL_ASSIGN_OR_RETURN(own.vouchers, ReadFile(FLAGS_ca_dir + "/vouchers.pem"));
+  own.at_join = node::DecodeConfigEntry(ReadFile(FLAGS_ca_dir + "/first-members").value_or(""));
+  const auto chain = net::tls::ReadVouchers(own.vouchers);
+  if (chain.empty())
+    return InvalidArgument(FLAGS_ca_dir + "/vouchers.pem is damaged: replace this member");
+  own.hash = chain.front().key_hash;
   return {};
 }
 
@@ -134,7 +156,7 @@ Status SetTls(Config* config) {
       .allowed_hosts = SplitList(FLAGS_client_cert_allowed_hostname),
       .protocols = {"h2", "http/1.1"},
   };
-  KEEL_RETURN_IF_ERROR(UseOwnCa("ca", &config->client_tls));
+  KEEL_RETURN_IF_ERROR(UseOwnCa(&config->client_tls));
   KEEL_RETURN_IF_ERROR(CheckCertificate(config->client_tls, FLAGS_client_cert_auth, "--"));
   config->client_auto_tls = FLAGS_auto_tls && FLAGS_cert_file.empty();
 
@@ -151,9 +173,11 @@ Status SetTls(Config* config) {
       .allowed_hosts = SplitList(FLAGS_peer_cert_allowed_hostname),
       .protocols = {"keel-peer"},
   };
-  KEEL_RETURN_IF_ERROR(UseOwnCa("peer-ca", &config->peer_tls));
+  KEEL_RETURN_IF_ERROR(UseOwnCa(&config->peer_tls));
   KEEL_RETURN_IF_ERROR(CheckCertificate(config->peer_tls, FLAGS_peer_client_cert_auth, "--peer-"));
-  config->peer_checks_hosts = !FLAGS_peer_skip_client_san_verification;
+  config->peer_rules = {.checks_hosts = !FLAGS_peer_skip_client_san_verification,
+                        .checks_common_name = !config->peer_tls.allowed_names.empty()};
+  KEEL_RETURN_IF_ERROR(UseMemberKey(config));
   for (Options* const options : {&config->client_tls, &config->peer_tls}) {
     SetVersionsAndCiphers(options);
   }

@@ -27,6 +27,7 @@ void MemberRegistration::Poll() {
   if (known == nullptr || status.leader.IsNone()) return PollLater();
   if (is_saved && known->name == options_.self.name &&
       known->client_urls == options_.self.client_urls &&
+      (!known->key_hash.empty() || options_.self.key_hash.empty()) &&
       (!options_.has_moved || known->peer_urls == options_.self.peer_urls)) {
     done_ = true;
     return PublishPriority(status);
@@ -36,6 +37,7 @@ void MemberRegistration::Poll() {
   if (options_.has_moved) self.peer_urls = options_.self.peer_urls;
   self.name = options_.self.name;
   self.reserved_name.clear();
+  self.key_hash = options_.self.key_hash;
   self.client_urls = options_.self.client_urls;
   Publish(std::move(self), /*claims=*/known->name.empty());
 }

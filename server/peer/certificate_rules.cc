@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "base/numbers.h"
 #include "base/text.h"
 #include "net/io/url.h"
+#include "net/tls/issue.h"
 
 namespace keel::peers {
 
@@ -27,6 +29,23 @@ Status CheckIsForMember(const net::tls::PeerCertificate* shown, const TlsOptions
   if (std::ranges::any_of(peer_urls, is_for)) return {};
   return PermissionDenied("the certificate is valid for " + Join(hosts, ", ") +
                           ", but not for the peer URLs of the member");
+}
+
+bool IsMemberKey(const KeyClaim& claim, const node::Membership& members,
+                 const raft::Config& config) {
+  if (claim.shown == nullptr || config.WasRemoved(claim.member)) return false;
+  const std::string key_hash = claim.shown->KeyHash();
+  const node::MemberInfo* const listed = members.Find(claim.member);
+  if (listed != nullptr && !listed->key_hash.empty()) return listed->key_hash == key_hash;
+  if (!members.FindOwner(key_hash, config).IsNone()) return true;
+  const std::vector<net::tls::Voucher> chain = net::tls::ReadVouchers(claim.vouchers);
+  if (chain.empty() || chain.front().key_hash != key_hash) return false;
+  for (const net::tls::Voucher& voucher : chain) {
+    if (!members.FindOwner(voucher.key_hash, config).IsNone()) return true;
+    if (!claim.also_trusted.empty() && voucher.key_hash == claim.also_trusted) return true;
+    if (config.WasRemoved(NodeId(ParseNumber<uint64_t>(voucher.name).value_or(0)))) return false;
+  }
+  return false;
 }
 
 }  // namespace keel::peers

@@ -48,6 +48,9 @@ void DialSession::OnFrame(const FrameReader::Frame& frame, uint64_t now_us) {
   const std::optional<HelloReply> hello_reply = DecodeHelloReply(frame.body.view());
   if (!hello_reply.has_value())
     return End(DataLoss("the peer's reply to the greeting cannot be decoded"));
+  if (environment_.check_reply) {
+    if (Status bad = environment_.check_reply(*hello_reply); !bad.ok()) return End(std::move(bad));
+  }
   if (hello_reply->refusal == Refusal::kNone) {
     state_ = State::kOpen;
     peer_boot_ = hello_reply->boot;

@@ -43,6 +43,8 @@ class DialSession final : public net::Session {
     std::function<void()> on_accepted;
     std::function<void(const HelloReply&)> on_refused;
     std::function<void(uint64_t round_trip_us)> on_pong;
+    // An error ends the session, and the reply is not used. May be null.
+    std::function<Status(const HelloReply&)> check_reply = {};
   };
   DialSession(const SessionOptions& options, const Hello& hello, Environment environment,
               uint64_t now_us);

@@ -5,6 +5,13 @@
 
 namespace keel::peers {
 
+namespace {
+
+constexpr char kUnknownKey[] =
+    "the key of the certificate belongs to no member, and no member has vouched for it";
+
+}  // namespace
+
 std::string_view ToString(Refusal refusal) {
   constexpr std::string_view kNames[] = {"none",           "version",       "not_ready",
                                          "other_cluster",  "other_member",  "unknown_member",
@@ -23,6 +30,7 @@ std::string EncodeHello(const Hello& hello) {
   message.set_boot(hello.boot.value());
   message.set_commit(hello.commit.value());
   for (const std::string& url : hello.peer_urls) message.add_peer_urls(url);
+  message.set_vouchers(hello.vouchers);
   return message.SerializeAsString();
 }
 
@@ -43,6 +51,7 @@ std::optional<Hello> DecodeHello(std::string_view bytes) {
               .boot = raft::BootId(message.boot()),
               .commit = Index(message.commit())};
   hello.peer_urls.assign(message.peer_urls().begin(), message.peer_urls().end());
+  hello.vouchers = message.vouchers();
   return hello;
 }
 
@@ -52,6 +61,7 @@ std::string EncodeHelloReply(const HelloReply& hello_reply) {
   message.set_reason(hello_reply.reason);
   message.set_boot(hello_reply.boot.value());
   message.set_replaced_by(hello_reply.replaced_by);
+  message.set_vouchers(hello_reply.vouchers);
   return message.SerializeAsString();
 }
 
@@ -65,7 +75,8 @@ std::optional<HelloReply> DecodeHelloReply(std::string_view bytes) {
   return HelloReply{.refusal = static_cast<Refusal>(message.refusal()),
                     .reason = message.reason(),
                     .boot = raft::BootId(message.boot()),
-                    .replaced_by = message.replaced_by()};
+                    .replaced_by = message.replaced_by(),
+                    .vouchers = message.vouchers()};
 }
 
 void HandshakeChecker::SetMembers(std::shared_ptr<const node::Membership> members,
@@ -83,10 +94,35 @@ bool HandshakeChecker::IsForFormerMember(const Hello& hello) const {
   return hello.from == self_.member || (config_ != nullptr && config_->WasRemoved(hello.to));
 }
 
-HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
+bool HandshakeChecker::Trusts(const KeyClaim& claim) const {
+  if (tls_.own.hash.empty()) return true;
+  if (config_ != nullptr && config_->Find(self_.member) != nullptr)
+    return IsMemberKey(claim, *members_, *config_);
+  const node::ConfigAndMembers& at_join = tls_.own.at_join;
+  return at_join.membership.has_value() && IsMemberKey(claim, *at_join.membership, *at_join.config);
+}
+
+Status HandshakeChecker::CheckReply(const HelloReply& reply, KeyClaim claim) const {
+  claim.vouchers = reply.vouchers;
+  if (reply.refusal == Refusal::kCluster && reply.replaced_by != 0) {
+    claim.member = {};
+  } else if (reply.refusal == Refusal::kNone || reply.refusal == Refusal::kRemovedMember) {
+    claim.also_trusted = {};
+  } else {
+    return {};
+  }
+  return Trusts(claim) ? Status() : PermissionDenied(kUnknownKey);
+}
+
+HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit,
+                                        const net::tls::PeerCertificate* shown) {
   const auto refuse = [](Refusal refusal, std::string reason) {
     return HelloReply{.refusal = refusal, .reason = std::move(reason)};
   };
+  const node::MemberInfo* const member = Find(hello.from);
+  const Status fits =
+      CheckIsForMember(shown, tls_, member == nullptr ? hello.peer_urls : member->peer_urls);
+  if (!fits.ok()) return refuse(Refusal::kCertificate, std::string(fits.message()));
   if (self_.member.IsNone()) return refuse(Refusal::kNotReady, "this member is still starting");
   if (hello.version_min > self_.version_max || hello.version_max < node::kClusterVersionMin) {
     return refuse(Refusal::kVersion, "this member supports the cluster versions " +
@@ -121,6 +157,8 @@ HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
     return refuse(Refusal::kUnknownMember,
                   "no member of this cluster has the id " + HexNumber(hello.from.value()));
   }
+  if (!Trusts({.member = hello.from, .shown = shown, .vouchers = hello.vouchers}))
+    return refuse(Refusal::kCertificate, kUnknownKey);
   // Do not store boot numbers of unknown members, because there could be any number of them.
   if (!is_known) return {};
   raft::BootId& boot = boots_[hello.from];

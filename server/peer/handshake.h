@@ -16,6 +16,7 @@
 #include "raft/config.h"
 #include "server/node/members/membership.h"
 #include "server/node/messages/transport.h"
+#include "server/peer/certificate_rules.h"
 
 namespace keel::peers {
 
@@ -31,6 +32,7 @@ struct Hello {
   raft::BootId boot;                   // the start number of the dialer's process
   Index commit;                        // the last entry that the dialer knows to be committed
   std::vector<std::string> peer_urls;  // the URLs at which the dialer itself can be reached
+  std::string vouchers = {};
 
   friend bool operator==(const Hello&, const Hello&) = default;
 };
@@ -44,7 +46,7 @@ enum class Refusal : uint8_t {
   kUnknownMember,  // the peer is not in this member's list of members
   kRemovedMember,  // the peer was removed from the cluster
   kStale,          // a newer process of the same member has connected
-  kCertificate,    // the peer's certificate is not valid for its peer URLs
+  kCertificate,    // the peer's certificate is not valid for its peer URLs, or has another key
 };
 inline constexpr Refusal kRefusalLast = Refusal::kCertificate;
 [[nodiscard]] std::string_view ToString(Refusal refusal);
@@ -55,6 +57,7 @@ struct HelloReply {
   raft::BootId boot = {};  // the start number of the process that accepts
   // With kCluster: the id of this cluster, if it has taken the place of the peer's.
   uint64_t replaced_by = 0;
+  std::string vouchers = {};
 
   friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };
@@ -72,6 +75,8 @@ class HandshakeChecker {
     raft::BootId boot;
     uint32_t version_max = node::kClusterVersionMax;
   };
+  explicit HandshakeChecker(TlsOptions tls = {}) : tls_(std::move(tls)) {}
+
   // Until this is called, every peer is told to retry.
   void SetSelf(const Self& self) { self_ = self; }
   [[nodiscard]] const Self& self() const { return self_; }
@@ -85,12 +90,19 @@ class HandshakeChecker {
   }
   // `commit` is the last entry that this member knows to be committed. An unknown peer that knows
   // more of the same cluster's log is accepted: it joined while this member was away.
-  [[nodiscard]] HelloReply CheckHello(const Hello& hello, Index commit);
+  [[nodiscard]] HelloReply CheckHello(const Hello& hello, Index commit,
+                                      const net::tls::PeerCertificate* shown = nullptr);
+  // Refuses a reply that this member would act on, unless the claimed member or a successor has
+  // sent it.
+  [[nodiscard]] Status CheckReply(const HelloReply& reply, KeyClaim claim) const;
+  // With certificates from outside, TLS alone decides, and this is always true.
+  [[nodiscard]] bool Trusts(const KeyClaim& claim) const;
   // Returns whether the caller wants a member that had this address before. It will stop calling
   // when it has applied that member's removal. Until then, a new member even calls itself.
   [[nodiscard]] bool IsForFormerMember(const Hello& hello) const;
 
  private:
+  const TlsOptions tls_;
   Self self_;
   std::shared_ptr<const node::Membership> members_;
   std::shared_ptr<const raft::Config> config_;

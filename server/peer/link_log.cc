@@ -31,4 +31,17 @@ void LogRefusal(const Hello& hello, std::string_view address, const HelloReply& 
       .Text("reason", reply.reason);
 }
 
+std::vector<net::Address> AddressesOf(NodeId peer, const std::vector<std::string>& urls) {
+  std::vector<net::Address> addresses;
+  for (const std::string& url : urls) {
+    const Result<net::Address> address = net::ParseUrl(url);
+    if (address.ok()) {
+      addresses.push_back(*address);
+      continue;
+    }
+    KEEL_LOG(kError, "peer_url_invalid").Id("peer", peer).Text("error", address.status().message());
+  }
+  return addresses;
+}
+
 }  // namespace keel::peers

@@ -125,13 +125,16 @@ void PeerLink::OnConnect(net::Dialer::Outcome outcome) {
                                  .queue = &queue_,
                                  .on_accepted = [this] { OnAccepted(); },
                                  .on_refused =
-                                     [this](HelloReply hello_reply) {
+                                     [this](const HelloReply& hello_reply) {
                                        is_rejected_ = true;
-                                       // Only a certificate proves who says so.
-                                       if (!has_tls_) hello_reply.replaced_by = 0;
                                        environment_.on_rejected(hello_reply);
                                      },
-                                 .on_pong = environment_.on_pong},
+                                 .on_pong = environment_.on_pong,
+                                 .check_reply =
+                                     [this](const HelloReply& hello_reply) {
+                                       return environment_.check_reply(hello_reply,
+                                                                       connection_->certificate());
+                                     }},
         NowUs());
   };
   dialing_ = false;

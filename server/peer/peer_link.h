@@ -52,6 +52,7 @@ class PeerLink {
     std::span<char> receive_buffer;
     const LinkOptions* options = nullptr;
     std::function<Hello()> hello;
+    std::function<Status(const HelloReply&, const net::tls::PeerCertificate*)> check_reply;
     // Returns whether the peer has a connection to this member.
     std::function<bool()> is_peer_connected;
     std::function<void()> on_open;

@@ -17,19 +17,6 @@ namespace {
 
 constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
-std::vector<net::Address> AddressesOf(NodeId peer, const std::vector<std::string>& urls) {
-  std::vector<net::Address> addresses;
-  for (const std::string& url : urls) {
-    const Result<net::Address> address = net::ParseUrl(url);
-    if (address.ok()) {
-      addresses.push_back(*address);
-      continue;
-    }
-    KEEL_LOG(kError, "peer_url_invalid").Id("peer", peer).Text("error", address.status().message());
-  }
-  return addresses;
-}
-
 }  // namespace
 
 struct PeerTransport::Peer {
@@ -124,12 +111,12 @@ void PeerTransport::SetMembers(std::shared_ptr<const node::Membership> members,
                                std::shared_ptr<const raft::Config> config) {
   if (members == nullptr) return;
   handshake_checker_.SetMembers(members, config);
+  CloseFormerMembers();
   for (auto& [id, peer] : peers_) {
     // Keep an unknown peer that was accepted until it becomes a member. Drop a peer that is no
     // longer a member.
     if (!peer->is_member || members->Find(id) != nullptr) continue;
     KEEL_LOG(kInfo, "peer_removed").Id("peer", id);
-    CloseIncoming(id);
     executor_->Cancel(peer->report_timer);
     executor_->Post([gone = std::shared_ptr(std::move(peer))] {});
   }
@@ -142,13 +129,18 @@ void PeerTransport::SetMembers(std::shared_ptr<const node::Membership> members,
   }
 }
 
-// The removed member will reconnect and then learn that it was removed, which it may not know yet.
-void PeerTransport::CloseIncoming(NodeId from) {
+// A removed member will reconnect and then learn that it was removed, which it may not know yet.
+// Its host may also have connected under an unknown id.
+void PeerTransport::CloseFormerMembers() {
   for (const auto& [number, incoming] : incoming_) {
-    if (incoming.session == nullptr) continue;
-    const std::optional<Hello>& known = incoming.session->hello();
-    if (!known.has_value() || known->from != from) continue;
-    incoming.connection->Close(Aborted("the peer is no longer a member"));
+    if (incoming.session == nullptr || !incoming.session->hello().has_value()) continue;
+    const Hello& hello = *incoming.session->hello();
+    const auto peer = peers_.find(hello.from);
+    const bool has_left = peer != peers_.end() && peer->second->is_member &&
+                          handshake_checker_.Find(hello.from) == nullptr;
+    if (has_left || !handshake_checker_.Trusts(
+                        {hello.from, incoming.connection->certificate(), hello.vouchers}))
+      incoming.connection->Close(Aborted("the peer is no longer a member"));
   }
 }
 
@@ -180,6 +172,11 @@ PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Traffic tr
       .receive_buffer = receive_buffer_,
       .options = &options_.link,
       .hello = [this, peer, traffic] { return HelloTo(peer->id, traffic); },
+      .check_reply =
+          [this, peer](const HelloReply& reply, const net::tls::PeerCertificate* shown) {
+            return handshake_checker_.CheckReply(
+                reply, {peer->id, shown, {}, environment_.recovery_signer()});
+          },
       .is_peer_connected = [this, peer] { return CountConnectionsFrom(peer->id) > 0; },
       .on_open =
           [peer, traffic] {
@@ -222,7 +219,8 @@ Hello PeerTransport::HelloTo(NodeId peer, node::Traffic traffic) const {
           .traffic = traffic,
           .boot = self.boot,
           .commit = environment_.commit(),
-          .peer_urls = options_.peer_urls};
+          .peer_urls = options_.peer_urls,
+          .vouchers = options_.tls.own.vouchers};
 }
 
 // ---- sending, and reports of lost messages ----
@@ -290,7 +288,8 @@ void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
 }
 
 void PeerTransport::OnRejected(Peer* peer, node::Traffic traffic, const HelloReply& hello_reply) {
-  if (hello_reply.replaced_by != 0 && environment_.on_replaced)
+  if (hello_reply.refusal == Refusal::kCluster && hello_reply.replaced_by != 0 &&
+      !options_.tls.own.hash.empty())
     environment_.on_replaced(hello_reply.replaced_by);
   if (std::exchange(peer->last_refusal, hello_reply.refusal) == hello_reply.refusal) return;
   if (hello_reply.refusal == Refusal::kNotReady) return;
@@ -372,10 +371,9 @@ void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
 }
 
 HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
-  HelloReply hello_reply = CheckCertificate(incoming_[number].connection->certificate(), hello);
-  if (hello_reply.refusal == Refusal::kNone) {
-    hello_reply = handshake_checker_.CheckHello(hello, environment_.commit());
-  }
+  HelloReply hello_reply = handshake_checker_.CheckHello(
+      hello, environment_.commit(), incoming_[number].connection->certificate());
+  hello_reply.vouchers = options_.tls.own.vouchers;
   if (hello_reply.refusal == Refusal::kOtherMember && handshake_checker_.IsForFormerMember(hello))
     return hello_reply;
   if (hello_reply.refusal != Refusal::kNone) {
@@ -413,23 +411,15 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
 // The description contains the cluster token.
 std::string PeerTransport::DescribeSelfTo(uint64_t number) {
   const Incoming& incoming = incoming_.at(number);
-  const Status allowed = CheckNotOfClient(incoming.connection->certificate(), options_.tls);
-  if (allowed.ok()) return environment_.describe_self();
+  const net::tls::PeerCertificate* const shown = incoming.connection->certificate();
+  const Status allowed = CheckNotOfClient(shown, options_.tls);
+  if (allowed.ok()) return environment_.describe_self(handshake_checker_.Trusts({.shown = shown}));
   ++refused_;
   KEEL_LOG(kWarning, "peer_refused")
       .Word("address", incoming.address)
       .Word("refusal", ToString(Refusal::kCertificate))
       .Text("reason", allowed.message());
   return {};
-}
-
-HelloReply PeerTransport::CheckCertificate(const net::tls::PeerCertificate* shown,
-                                           const Hello& hello) const {
-  const node::MemberInfo* const member = handshake_checker_.Find(hello.from);
-  const Status allowed = CheckIsForMember(shown, options_.tls,
-                                          member == nullptr ? hello.peer_urls : member->peer_urls);
-  if (allowed.ok()) return {};
-  return {.refusal = Refusal::kCertificate, .reason = std::string(allowed.message())};
 }
 
 // Messages that the old connection still contains must not arrive after those of the new one.

@@ -72,14 +72,16 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
     const Clock* clock = nullptr;
     net::Network* network = nullptr;
     // Returns this member's encoded MemberDescription; empty while it is unknown.
-    std::function<std::string()> describe_self;
+    std::function<std::string(bool to_member)> describe_self;
     // Returns the last entry that this member knows to be committed.
     std::function<Index()> commit;
     // Called when another member reports that this one was removed from the cluster.
     std::function<void(const std::string& reason)> on_removed;
-    // Called each time that a member of another cluster reports, over TLS, that it has replaced
-    // this one. May be null.
+    // Called each time that a member of another cluster proves that it has replaced this one. Only
+    // a cluster with its own CA needs these two.
     std::function<void(uint64_t cluster_id)> on_replaced;
+    // Returns the hash of the key that vouches for a restored cluster, or an empty text.
+    std::function<std::string()> recovery_signer = [] { return std::string(); };
   };
   // Starts to listen at once.
   [[nodiscard]] static Result<std::unique_ptr<PeerTransport>> Start(TransportOptions options,
@@ -125,7 +127,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
   PeerTransport(TransportOptions options, Environment environment);
   [[nodiscard]] PeerLink::Environment EnvironmentFor(Peer* peer, node::Traffic traffic);
-  void CloseIncoming(NodeId from);
+  void CloseFormerMembers();
   [[nodiscard]] size_t CountConnectionsFrom(NodeId peer) const;
   [[nodiscard]] net::Dialer::Environment DialingEnvironment();
   Peer* AddPeer(NodeId id);
@@ -141,8 +143,6 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   void OnAccept(std::unique_ptr<net::ByteStream> stream);
   [[nodiscard]] HelloReply CheckHello(uint64_t number, const Hello& hello);
   [[nodiscard]] std::string DescribeSelfTo(uint64_t number);
-  [[nodiscard]] HelloReply CheckCertificate(const net::tls::PeerCertificate* shown,
-                                            const Hello& hello) const;
   void ReplaceConnectionOf(const Hello& hello, uint64_t number);
   [[nodiscard]] bool OnMessage(NodeId from, const Payload& body);
   void OnIncomingClosed(uint64_t number, const Status& why);
@@ -155,7 +155,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   std::vector<char> receive_buffer_;
   node::EncodedEntries encoded_entries_;
   Prng prng_;
-  HandshakeChecker handshake_checker_;
+  HandshakeChecker handshake_checker_{options_.tls};
   node::TransportSink* sink_ = nullptr;
   std::vector<net::Network::Listener> listeners_;
   std::map<NodeId, std::unique_ptr<Peer>> peers_;

@@ -47,8 +47,9 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
           .audit = [audit = environment.audit](const std::string& line) { audit->Add(line); },
           .tracer = traces == nullptr ? nullptr : traces->tracer(),
           .cluster_token = config.token,
-          .client_ca = config.has_own_cas() ? environment.tls : nullptr,
-          .peer_ca = config.has_own_cas() ? environment.peer_tls : nullptr};
+          .own_ca = config.has_own_ca() ? environment.tls : nullptr,
+          .key_hash = config.peer_rules.own.hash,
+          .vouchers = config.peer_rules.own.vouchers};
 }
 
 }  // namespace

@@ -43,9 +43,8 @@ class ClientPorts {
     ArchiveProbe* archive_probe = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
-    net::tls::ContextSource* peer_tls = nullptr;
-    AuditFile* audit = nullptr;       // null without --audit-log-path
-    TraceExporter* traces = nullptr;  // null without --enable-distributed-tracing
+    AuditFile* audit = nullptr;              // null without --audit-log-path
+    TraceExporter* traces = nullptr;         // null without --enable-distributed-tracing
   };
   ClientPorts(const Config& config, const Environment& environment);
   ClientPorts(const ClientPorts&) = delete;

@@ -29,7 +29,7 @@ void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::P
   std::error_code ignored;
   const fs::path folder = fs::path(config.client_tls.trusted_ca_file).parent_path().parent_path();
   page->Add({"keel_recovery_key_on_host", "1 if recovery.key is still beside --ca-dir."},
-            config.has_own_cas() && fs::exists(folder / "recovery.key", ignored) ? 1 : 0);
+            config.has_own_ca() && fs::exists(folder / "recovery.key", ignored) ? 1 : 0);
   const std::string archive(settings.TextOr(kv::Setting::kArchive, ""));
   const auto resolve = [&](const std::string& path) {
     return (fs::weakly_canonical(path, ignored) / "").string();
@@ -315,8 +315,8 @@ void MetricsPage::AddShared(metrics::Page* page) const {
   sources_.tls->AddTo(page);
   sources_.maintenance->AddTo(page);
   sources_.start_monitor->AddTo(page);
-  page->Add({"keel_own_cas", "1 if this member has --ca-dir, as after keelctl cluster init."},
-            config_.has_own_cas() ? 1 : 0);
+  page->Add({"keel_own_ca", "1 if this member has --ca-dir, as after keelctl cluster init."},
+            config_.has_own_ca() ? 1 : 0);
   const auto members = sources_.node->status().membership;
   page->Add({"keel_read_replica", "1 if this member is a read replica."},
             members != nullptr && members->IsReadReplica(sources_.node->id()) ? 1 : 0);

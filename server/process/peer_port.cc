@@ -3,18 +3,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/keel/setup.pb.h"
 #include "base/numbers.h"
 #include "base/run_on.h"
 #include "net/io/system_network.h"
 #include "net/io/url.h"
 #include "server/log/log.h"
+#include "server/node/replacement.h"
 #include "server/process/start/lost_cluster.h"
 
 namespace keel::server {
 
 namespace {
-
-constexpr uint64_t kFenceRetryUs = 10'000;
 
 // The listed URLs stay, because the flag may be older than they are.
 node::Membership AddMovedUrls(node::Membership members, const Config& config) {
@@ -35,7 +35,8 @@ node::Membership AddMovedUrls(node::Membership members, const Config& config) {
 node::MemberInfo MemberInfoOf(const Config& config) {
   return {.name = config.name,
           .peer_urls = config.initial_advertise_peer_urls,
-          .client_urls = config.advertise_client_urls};
+          .client_urls = config.advertise_client_urls,
+          .key_hash = config.peer_rules.own.hash};
 }
 
 // The node is destroyed before its transport.
@@ -44,7 +45,7 @@ PeerPort::~PeerPort() { node_ = nullptr; }
 Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
   peers::TransportOptions options;
   options.listen = MergeTls(config_.peer_addresses);
-  options.tls = tls;
+  options.tls = std::move(tls);
   options.peer_urls = config_.initial_advertise_peer_urls;
   options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = seed;
@@ -53,13 +54,19 @@ Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
       .executor = environment_.core,
       .clock = environment_.clock,
       .network = net::SystemNetwork::Of(environment_.core),
-      .describe_self = [this] { return DescribeSelf(); },
+      .describe_self = [this](bool to_member) { return DescribeSelf(to_member); },
       .commit = [this] { return node_ == nullptr ? Index() : node_->KnownCommit(); },
       .on_removed =
           [this](const std::string& reason) {
             FailAsRemoved(reason + ": this member no longer belongs to the cluster;");
           },
-      .on_replaced = [this](uint64_t cluster_id) { OnReplaced(cluster_id); }};
+      .on_replaced = [this](uint64_t cluster_id) { OnReplaced(cluster_id); },
+      .recovery_signer =
+          [this] {
+            api::SealedCa sealed;
+            (void)sealed.ParseFromString(node_->view()->auth().setup().sealed_ca);
+            return sealed.signer_hash();
+          }};
   auto started = RunOn(environment_.core, [&] {
     return peers::PeerTransport::Start(std::move(options), environment);
   });
@@ -142,33 +149,19 @@ void PeerPort::FailAsRemoved(const std::string& reason) {
                           " away before you start a new member on this machine")});
 }
 
-// Only the cluster's own CA for peers signs nothing but its members and those of its successors. So
-// with certificates from outside, the report proves nothing. The fence is proposed once for each
-// start, so that root can lift it.
+// The fence is proposed once for each start, so that root can lift it.
 void PeerPort::OnReplaced(uint64_t cluster_id) {
-  if (!config_.has_own_cas() || is_replaced_.exchange(true)) return;
+  if (is_replaced_.exchange(true)) return;
   KEEL_LOG(kError, "cluster_replaced")
       .Word("by", HexNumber(cluster_id))
       .Text("reason", "this cluster stops serving: stop its members, and use the new cluster");
-  ProposeFence({kv::Fence::kWrites, cluster_id});
+  node::FenceReplacedCluster(node_, environment_.core, cluster_id);
 }
 
-void PeerPort::ProposeFence(kv::FenceOp step) {
-  const auto go_on = [this, step](const node::ProposalOutcome& outcome) {
-    kv::FenceOp next = step;
-    if (std::holds_alternative<node::Applied>(outcome)) {
-      if (step.fence == kv::Fence::kReadsAndWrites) return;
-      next.fence = kv::Fence::kReadsAndWrites;
-    }
-    environment_.core->PostAfter(kFenceRetryUs, [this, next] { ProposeFence(next); });
-  };
-  node_->Propose(
-      {.command = Payload::Of(kv::EncodeClusterCommand(step)), .essential = true, .done = go_on});
-}
-
-std::string PeerPort::DescribeSelf() const {
+// A former member may learn that it was removed, but nothing about the data.
+std::string PeerPort::DescribeSelf(bool to_member) const {
   if (std::optional<node::MemberDescription> description = description_) {
-    description->report = encode_report_();
+    if (to_member) description->report = encode_report_();
     return node::EncodeMemberDescription(*description);
   }
   if (bootstrap_ != nullptr) return node::EncodeMemberDescription(bootstrap_->DescribeSelf());

@@ -74,11 +74,9 @@ class PeerPort {
   [[nodiscard]] peers::PeerTransport* transport() const { return transport_.get(); }
 
  private:
-  [[nodiscard]] std::string DescribeSelf() const;
+  [[nodiscard]] std::string DescribeSelf(bool to_member) const;
   void FailAsRemoved(const std::string& reason);
   void OnReplaced(uint64_t cluster_id);
-  // Repeats this step of the fence until it is applied, and then takes the next one.
-  void ProposeFence(kv::FenceOp step);
 
   const Config& config_;
   const Environment environment_;

@@ -123,10 +123,10 @@ void TlsContexts::Watch(Executor* executor) {
 }
 
 peers::TlsOptions TlsContexts::peers() const {
-  return {.accept = peers_.get(),
-          .dial = dial_ == nullptr ? peers_.get() : dial_.get(),
-          .checks_hosts = config_.peer_checks_hosts,
-          .checks_common_name = !config_.peer_tls.allowed_names.empty()};
+  peers::TlsOptions options = config_.peer_rules;
+  options.accept = peers_.get();
+  options.dial = dial_ == nullptr ? peers_.get() : dial_.get();
+  return options;
 }
 
 void TlsContexts::AddTo(metrics::Page* page) const {

@@ -6,7 +6,16 @@
 
 namespace keel::server_api {
 
+// A new member may not have found itself in the list yet.
+NodeId Authoriser::FindOwner(const Caller& caller) const {
+  const node::NodeStatus status = node_->status();
+  if (caller.certificate_key == key_hash_) return status.id;
+  if (status.config == nullptr) return {};
+  return status.membership->FindOwner(caller.certificate_key, *status.config);
+}
+
 bool Authoriser::IsBehind(const kv::ReadView& now, const Caller& caller) const {
+  if (NeedsOwner(caller)) return FindOwner(caller).IsNone();
   if (caller.token.empty()) return false;
   return tokens_->IsAhead(caller.token, now.auth(), now.applied());
 }
@@ -20,8 +29,16 @@ bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rul
 
 Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* caller) const {
   const kv::AuthState& auth = now.auth();
+  if (NeedsOwner(*caller)) {
+    caller->issuer = FindOwner(*caller);
+    if (caller->issuer.IsNone()) {
+      return PermissionDenied(
+          "the certificate belongs to no member of this cluster; its host may have been removed: "
+          "use root.pem of a member, or a password");
+    }
+  }
   if (!auth.enabled()) {
-    if (!is_never_open_ || !caller->certificate_name.empty()) return {};
+    if (key_hash_.empty() || NeedsOwner(*caller)) return {};
     if (!node_->holds_state()) return StatusOf(ApiError::kCatchingUp);
     return PermissionDenied(
         "this cluster has no logins yet, so it serves only clients with a certificate: run "
@@ -33,7 +50,7 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
     // A removed member still has its private key.
     if (identity.has_value() && !node_->status().config->WasRemoved(identity->issuer)) {
       caller->token_revocations = auth.token_keys().revocations;
-      caller->token_issuer = identity->issuer;
+      caller->issuer = identity->issuer;
       origin.user = std::move(identity->user);
       origin.auth_revision = identity->auth_revision;
     } else {

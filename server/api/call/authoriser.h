@@ -6,6 +6,8 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
+#include <utility>
 
 #include "base/status.h"
 #include "kv/read/read_view.h"
@@ -33,9 +35,10 @@ struct MethodRules {
 
 class Authoriser {
  public:
-  // With `is_never_open`, callers need a certificate while auth is off.
-  Authoriser(const node::Node* node, auth::Tokens* tokens, bool is_never_open = false)
-      : node_(node), tokens_(tokens), is_never_open_(is_never_open) {}
+  // A member has a key if its cluster has its own CA. A certificate then counts only if it has the
+  // key of a member, and callers need one while auth is off.
+  Authoriser(const node::Node* node, auth::Tokens* tokens, std::string key_hash = {})
+      : node_(node), tokens_(tokens), key_hash_(std::move(key_hash)) {}
 
   // Returns why this member does not serve `caller` now, or OK if it does.
   [[nodiscard]] Status CheckCaller(const Caller& caller, Learners learners) const;
@@ -50,9 +53,15 @@ class Authoriser {
   [[nodiscard]] Status Authorise(const kv::ReadView& now, Access access, Caller* caller) const;
 
  private:
+  // Returns the member that owns the certificate, or none.
+  [[nodiscard]] NodeId FindOwner(const Caller& caller) const;
+  [[nodiscard]] bool NeedsOwner(const Caller& caller) const {
+    return !key_hash_.empty() && !caller.certificate_name.empty() && caller.token.empty();
+  }
+
   const node::Node* const node_;
   auth::Tokens* const tokens_;
-  const bool is_never_open_;
+  const std::string key_hash_;
 };
 
 }  // namespace keel::server_api

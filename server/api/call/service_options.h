@@ -59,9 +59,10 @@ struct ServiceOptions {
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
   std::string cluster_token;  // only root may see it
-  // With --ca-dir, the files of these contexts are the cluster's CAs. Otherwise both are null.
-  net::tls::ContextSource* client_ca = nullptr;
-  net::tls::ContextSource* peer_ca = nullptr;
+  // With --ca-dir, this context has the cluster's CA and the member's key. Otherwise it is null.
+  net::tls::ContextSource* own_ca = nullptr;
+  std::string key_hash = {};
+  std::string vouchers = {};
 };
 
 // Counts of the work that does not go through the log, for metrics. The client thread updates them,

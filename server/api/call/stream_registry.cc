@@ -39,11 +39,14 @@ void StreamRegistry::EndOldLogins(const kv::AuthState& auth) {
   const std::tuple now(auth.revision(), revocations, config->tombstones());
   if (std::exchange(checked_auth_, now) == now) return;
   for (const auto& [stream, caller] : std::map(streams_)) {
-    if (!streams_.contains(stream) || !caller->token_revocations.has_value()) continue;
-    const Status why =
-        caller->token_revocations == revocations && !config->WasRemoved(caller->token_issuer)
-            ? StatusOf(auth.CheckUser(caller->origin))
-            : StatusOf(ApiError::kInvalidAuthToken);
+    if (!streams_.contains(stream)) continue;
+    Status why;
+    if (config->WasRemoved(caller->issuer) ||
+        caller->token_revocations.value_or(revocations) != revocations) {
+      why = StatusOf(ApiError::kInvalidAuthToken);
+    } else if (caller->token_revocations.has_value()) {
+      why = StatusOf(auth.CheckUser(caller->origin));
+    }
     if (!why.ok()) stream->EndLogin(why);
   }
 }

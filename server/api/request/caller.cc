@@ -43,6 +43,7 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   // proxy. Such a request needs a token.
   if (!context.metadata.Find("grpcgateway-accept").has_value()) {
     caller.certificate_name = context.certificate_name;
+    caller.certificate_key = context.certificate_key;
   }
   caller.address = context.peer;
   uint64_t session = 0;

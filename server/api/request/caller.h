@@ -36,13 +36,14 @@ struct Caller {
   // The client's credentials: the token from its login, or the name in its certificate.
   std::string token;
   std::string certificate_name;
+  std::string certificate_key;  // its hash
   std::string address;
   bool needs_root = false;  // the method is only for root
   // An error if auth is on and the token is invalid.
   Status unidentified;
   // The value of kv::TokenKeys::revocations when the token was accepted, if one was.
   std::optional<uint64_t> token_revocations = {};
-  NodeId token_issuer = {};  // the member that made the accepted token, if a member did
+  NodeId issuer = {};  // the member that made the accepted token, or that owns the certificate
   // The span of the client. It is read only while tracing is on.
   TraceContext trace_parent;
 

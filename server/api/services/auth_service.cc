@@ -45,7 +45,7 @@ net::UnaryMethod ProposingAuth(const PartsPtr& parts, AuthOp (*to_op)(const Requ
 
 void AuthDisable(const PartsPtr& parts, const pb::AuthDisableRequest& /*message*/,
                  const Caller& caller, const Reply& reply) {
-  if (parts->context->options().client_ca != nullptr) {
+  if (parts->context->options().own_ca != nullptr) {
     return reply.Fail(FailedPrecondition(
         "a cluster with --ca-dir always needs logins, because anybody can connect to its client "
         "port: give a user more roles instead"));
@@ -197,7 +197,11 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     parts_->reads.Add([self = shared_from_this(), login](const Result<ViewPtr>& view) {
       if (!view.ok()) return login->reply.Fail(view.status());
       if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
-      self->Enqueue(login);
+      ReadUser((*view)->auth(), login.get());
+      const std::optional<bool> is_right = auth::PasswordHasher::VerifyRandom(login->check);
+      if (!is_right.has_value()) return self->Enqueue(login);
+      login->key.clear();
+      self->End(login, *is_right ? Status() : StatusOf(ApiError::kAuthFailed));
     });
   }
 
@@ -206,7 +210,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     std::string name;
     auth::PasswordHasher::Check check;
     std::string host;
-    std::string key;  // the host and the name
+    std::string key;  // the host and the name; empty if the login needs no turn
     Reply reply;
     auth::Tokens::Login token;
   };
@@ -214,6 +218,12 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   // A key of login_attempts that no attempt has, because theirs contain a space.
   static constexpr const char* kTokenKeyTurn = "token-key";
+
+  static void ReadUser(const kv::AuthState& auth, Login* login) {
+    login->token = {.user = login->name, .auth_revision = auth.revision()};
+    const auto user = auth.users().find(login->name);
+    login->check.hash = user == auth.users().end() ? "" : user->second.password_hash;
+  }
 
   // All logins have the same share of the admission queue. If they kept it while they wait for
   // their hashes, one host could fill it for minutes.
@@ -229,11 +239,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     if (!shared_.login_limiter.Begin(login->key, parts_->context->clock().MonotonicMs())) {
       return End(login, StatusOf(ApiError::kTooManyLogins));
     }
-    const ViewPtr view = parts_->context->view();
-    login->token = {.user = login->name, .auth_revision = view->auth().revision()};
-    const auto& users = view->auth().users();
-    const auto user = users.find(login->name);
-    if (user != users.end()) login->check.hash = user->second.password_hash;
+    ReadUser(parts_->context->view()->auth(), login.get());
     if (shared_.hasher.IsKnownRight(login->check)) return End(login, {});
     shared_.login_hashes.Run(login->host, &parts_->context->client_thread(),
                              [self = shared_from_this(), login] { self->Verify(login); });
@@ -283,7 +289,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   void Finish(const LoginPtr& login, const Status& result) {
     result.ok() ? Answer(login->token, login->reply) : login->reply.Fail(result);
-    shared_.login_attempts.Leave(login->key);
+    if (!login->key.empty()) shared_.login_attempts.Leave(login->key);
   }
 
   // The token carries the auth revision at which the password was checked. If the password has

@@ -102,7 +102,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
     response->set_is_root(holds_state &&
                           view->auth().CheckRoot(caller.origin) == kv::KvError::kNone);
     if (response->is_root()) response->set_cluster_token(parts->context->options().cluster_token);
-    response->set_has_own_cas(parts->context->options().client_ca != nullptr);
+    response->set_has_own_ca(parts->context->options().own_ca != nullptr);
     const auto samples_max = static_cast<int>(std::min<uint32_t>(request.samples_max(), 1'000));
     FetchMembers(parts, response, [parts, reply, response, samples_max, turn] {
       for (api::GetClusterResponse::Member& member : *response->mutable_members()) {

@@ -9,6 +9,7 @@
 #include "kv/auth/authorise.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
+#include "server/api/limits/report_limit.h"
 #include "server/api/limits/write_budget.h"
 #include "server/api/translate/errors.h"
 
@@ -67,7 +68,20 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   }
   if (!command.origin.session.IsNone())
     done = RefuseOtherAnswers(command.operation, std::move(done));
-  if (!kv::CountsFromNow(command.operation) && AuthoriseIfLarge(*context_, *shared).ok())
+  const auto report = FindReport(command, context_->view()->auth());
+  if (!report.ok()) return std::move(done)(report.status());
+  if (!report->has_value()) return Authorise(shared, std::move(done));
+  context_->ToPool(command.origin.user, [this, context = context_, shared, report = **report,
+                                         done = std::move(done)]() mutable {
+    const Status room = CheckRoomFor(report, *context->view());
+    context->client_thread().Post([this, shared, room, done = std::move(done)]() mutable {
+      room.ok() ? Authorise(shared, std::move(done)) : Refuse(*shared, room, std::move(done));
+    });
+  });
+}
+
+void Proposer::Authorise(const ProposalPtr& shared, ProposeDone done) {
+  if (!kv::CountsFromNow(shared->command.operation) && AuthoriseIfLarge(*context_, *shared).ok())
     return Send(shared, std::move(done));
   // A linearizable read comes before a refusal, because this member may not know the newest
   // permissions. It also comes before a TTL: a leader whose machine was suspended has a slow time,

@@ -27,6 +27,7 @@ class Proposer {
 
  private:
   void Refuse(const Proposal& proposal, const Status& why, ProposeDone done);
+  void Authorise(const ProposalPtr& shared, ProposeDone done);
   void Send(const ProposalPtr& proposal, ProposeDone done);
   void AwaitTurn(const ProposalPtr& proposal, ProposeDone done);
   void ProposeInTurn(const ProposalPtr& proposal, const WriteTurn& turn, ProposeDone done);

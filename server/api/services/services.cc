@@ -53,7 +53,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                            .slow_requests = shared->slow_requests,
                                            .workers = shared->workers})),
       renewals(OrPool(environment.renewals, environment)),
-      authoriser(environment.node, &shared->tokens, /*is_never_open=*/options.client_ca != nullptr),
+      authoriser(environment.node, &shared->tokens, options.key_hash),
       streams(std::make_shared<StreamRegistry>(context)),
       reads(context),
       writes(context, &shared->user_turns),

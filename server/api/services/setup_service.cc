@@ -1,12 +1,15 @@
-#include <optional>
+#include <algorithm>
 #include <string>
 #include <utility>
 
 #include "api/keel/setup.pb.h"
 #include "base/bytes.h"
+#include "base/coding.h"
 #include "base/crypto/crypt.h"
 #include "base/timestamp.h"
 #include "kv/index/layout.h"
+#include "net/io/url.h"
+#include "net/tls/issue.h"
 #include "server/api/services/add_services.h"
 #include "server/api/services/methods.h"
 #include "server/auth/secrets.h"
@@ -19,48 +22,79 @@ namespace {
 constexpr uint64_t kJoinTokenMsMax = uint64_t{366} * 86'400'000;
 constexpr size_t kJoinSecretBytes = 16;
 constexpr size_t kJoinTokenIdBytes = 4;
+constexpr uint32_t kJoinsPerTokenMax = 100;
 
-// The record of a token is the time at which it expires, followed by the hash of its secret.
-std::string_view HashIn(std::string_view record) { return record.substr(sizeof(uint64_t)); }
+// A stored token begins with the time at which it expires, so that the oldest one is dropped first.
+struct StoredToken {
+  uint64_t expires_at_ms = 0;
+  api::JoinTokenRecord record = {};
 
-api::JoinToken DescribeToken(std::string_view record) {
-  api::JoinToken token;
-  token.set_id(Hex(HashIn(record).substr(0, kJoinTokenIdBytes)));
-  token.set_expires_at_ms(kv::DecodeBigEndian64(record.substr(0, sizeof(uint64_t))));
-  return token;
-}
-
-Status CheckJoinSecret(const kv::ReadView& view, const std::string& hash, uint64_t now_ms) {
-  std::string problem = "is wrong or was revoked";
-  for (const std::string& record : view.auth().setup().join_tokens) {
-    if (!auth::SameSecret(HashIn(record), hash)) continue;
-    const uint64_t expires_at_ms = DescribeToken(record).expires_at_ms();
-    if (now_ms < expires_at_ms) return {};
-    problem = "expired at " + FormatTimestamp(expires_at_ms);
+  static StoredToken Decode(const std::string& bytes) {
+    StoredToken token{.expires_at_ms = kv::DecodeBigEndian64(bytes.substr(0, sizeof(uint64_t)))};
+    (void)token.record.ParseFromString(bytes.substr(sizeof(uint64_t)));
+    return token;
   }
-  return PermissionDenied("the join token " + problem +
-                          ": run `keelctl token create` on a member for a new one");
+  [[nodiscard]] std::string Encode() const {
+    std::string bytes;
+    kv::AppendBigEndian64(&bytes, expires_at_ms);
+    return bytes + record.SerializeAsString();
+  }
+  [[nodiscard]] api::JoinToken Describe() const {
+    api::JoinToken token;
+    token.set_id(Hex(record.hash().substr(0, kJoinTokenIdBytes)));
+    token.set_expires_at_ms(expires_at_ms);
+    token.set_joins_left(record.joins() - static_cast<uint32_t>(record.joined_size()));
+    return token;
+  }
+  [[nodiscard]] bool HasAdmitted(NodeId id) const {
+    return std::ranges::count(record.joined(), id.value()) > 0;
+  }
+  // Returns why this host cannot join with it, or an empty text. A host may repeat its join.
+  [[nodiscard]] std::string FindProblem(const node::Node& node, NodeId joiner = {}) const {
+    if (node.TimeMs() >= expires_at_ms) return "expired at " + FormatTimestamp(expires_at_ms);
+    if (Describe().joins_left() == 0 && !HasAdmitted(joiner)) return "is used up";
+    const auto config = node.status().committed_config;
+    const auto is_gone = [&config](uint64_t id) { return config->WasRemoved(NodeId(id)); };
+    return std::ranges::any_of(record.members(), is_gone) ? "has ended with the removal of a member"
+                                                          : "";
+  }
+};
+
+// On a read replica, the CA has no key.
+api::Ca CurrentCa(const PartsPtr& parts) {
+  const auto context = parts->context->options().own_ca->Current();
+  api::Ca ca;
+  ca.set_certificate(context->files().trusted_ca);
+  if (context->options().issued_valid_s != 0) ca.set_key(context->files().key);
+  return ca;
 }
 
-api::Cas CurrentCas(const PartsPtr& parts) {
-  const auto clients = parts->context->options().client_ca->Current();
-  const auto peers = parts->context->options().peer_ca->Current();
-  api::Cas cas;
-  cas.set_ca(clients->files().certificate);
-  cas.set_ca_key(clients->files().key);
-  cas.set_peer_ca(peers->files().certificate);
-  cas.set_peer_ca_key(peers->files().key);
-  return cas;
-}
-
-// The hash begins with the id of the token, which keelctl can compute. New CAs end all tokens,
-// because the thief of the old ones may have made some.
+// The hash begins with the id of the token, which keelctl can compute. A new CA ends all tokens.
 std::string HashJoinSecret(const PartsPtr& parts, const std::string& secret) {
-  return Sha256Of(secret).substr(0, kJoinTokenIdBytes) + Hmac(CurrentCas(parts).ca(), secret);
+  return Sha256Of(secret).substr(0, kJoinTokenIdBytes) +
+         Hmac(CurrentCa(parts).certificate(), secret);
 }
 
-bool HasCurrentCas(const PartsPtr& parts, const api::SealedCas& sealed) {
-  return sealed.fingerprint() == Sha256Of(CurrentCas(parts).SerializeAsString());
+bool HasCurrentCa(const PartsPtr& parts, const api::SealedCa& sealed) {
+  return sealed.fingerprint() == Sha256Of(CurrentCa(parts).SerializeAsString());
+}
+
+// The same certificate serves the replica's ports and its operator.
+Result<std::string> CertifyReplica(const PartsPtr& parts, const std::string& key,
+                                   const std::string& url) {
+  const api::Ca ca = CurrentCa(parts);
+  if (ca.key().empty()) return Unavailable("a read replica signs nothing: ask a voter");
+  const net::tls::KeyPair signer{.certificate = ca.certificate(), .key = ca.key()};
+  KEEL_ASSIGN_OR_RETURN(const net::Address address, net::ParseUrl(url, {.allows_unix = false}));
+  KEEL_ASSIGN_OR_RETURN(
+      const net::tls::KeyPair issued,
+      net::tls::IssueCertificate({.common_name = kv::AuthState::kRoot,
+                                  .hosts = {"localhost", "127.0.0.1", "::1", address.host},
+                                  .valid_s = net::tls::kForeverS,
+                                  .backdated_s = net::tls::kWrongClockS,
+                                  .key = key},
+                                 &signer));
+  return issued.certificate;
 }
 
 template <class Response>
@@ -76,6 +110,8 @@ void ProposeSetup(const PartsPtr& parts, kv::AuthOp op, const Caller& caller, co
   parts->proposer.Propose(
       {.command = {WithoutSession(caller).origin, std::move(op)}, .essential = true},
       [reply, response](const Result<node::Applied>& applied) {
+        if (applied.status() == StatusOf(kv::KvError::kUserNotFound))
+          return reply.Fail(Aborted("the token has just changed: repeat the command"));
         applied.ok() ? SendWithHeader(reply, response) : reply.Fail(applied.status());
       });
 }
@@ -83,25 +119,50 @@ void ProposeSetup(const PartsPtr& parts, kv::AuthOp op, const Caller& caller, co
 void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Caller& /*caller*/,
            const Reply& reply) {
   api::GetCaResponse response;
-  response.set_ca(CurrentCas(parts).ca());
-  api::SealedCas sealed;
-  response.set_is_sealed(
-      sealed.ParseFromString(parts->context->view()->auth().setup().sealed_cas) &&
-      HasCurrentCas(parts, sealed));
+  const api::Ca ca = CurrentCa(parts);
+  response.set_ca(ca.certificate());
+  api::SealedCa sealed;
+  (void)sealed.ParseFromString(parts->context->view()->auth().setup().sealed_ca);
+  response.set_is_sealed(ca.key().empty() || HasCurrentCa(parts, sealed));
   SendWithHeader(reply, std::move(response));
 }
 
 // ---- joins ----
 
-void AnswerJoin(const PartsPtr& parts, const Reply& reply) {
-  ReadMembers(parts, reply, [parts, reply](const Members& members) {
-    const ServiceOptions& options = parts->context->options();
-    api::JoinResponse response;
-    *response.mutable_cas() = CurrentCas(parts);
-    response.set_cluster_token(options.cluster_token);
-    response.set_cert_validity_s(options.client_ca->Current()->options().issued_valid_s);
-    members.Write(response.mutable_members());
-    SendWithHeader(reply, std::move(response));
+struct Join {
+  node::Joiner joiner;
+  std::string public_key;
+  Reply reply;
+};
+
+Result<api::JoinResponse> Welcome(const PartsPtr& parts, const Join& join, const Members& members) {
+  // A voucher must name the id whose removal ends it.
+  const NodeId id = members.infos.FindOwner(join.joiner.key_hash, *members.config);
+  if (id.IsNone()) return Aborted("the members have changed meanwhile: repeat the command");
+  const ServiceOptions& options = parts->context->options();
+  const net::tls::Options tls = options.own_ca->Current()->options();
+  api::JoinResponse response;
+  *response.mutable_ca() = CurrentCa(parts);
+  if (join.joiner.is_read_replica) {
+    response.mutable_ca()->clear_key();
+    KEEL_ASSIGN_OR_RETURN(*response.mutable_certificate(),
+                          CertifyReplica(parts, join.public_key, join.joiner.peer_url));
+  }
+  KEEL_ASSIGN_OR_RETURN(*response.mutable_vouchers(),
+                        net::tls::Vouch({.certificate = options.vouchers, .key = tls.issued_key},
+                                        std::to_string(id.value()), join.public_key));
+  response.set_config(members.config->Encode(members.infos.Encode()));
+  response.set_cluster_token(options.cluster_token);
+  response.set_cert_validity_s(tls.issued_valid_s);
+  members.Write(response.mutable_members());
+  return response;
+}
+
+void AnswerJoin(const PartsPtr& parts, const Join& join) {
+  ReadMembers(parts, join.reply, [parts, join](const Members& members) {
+    Result<api::JoinResponse> response = Welcome(parts, join, members);
+    response.ok() ? SendWithHeader(join.reply, *std::move(response))
+                  : join.reply.Fail(response.status());
   });
 }
 
@@ -117,21 +178,61 @@ Status ExplainRefusedJoin(const Status& status, const node::Joiner& joiner) {
                            " is still running: check the name, and stop it before you replace it");
 }
 
-void AddJoiner(const PartsPtr& parts, const node::Joiner& joiner, const Reply& reply) {
-  FindMembers(parts->context, [parts, joiner, reply](const Members& members) {
-    const auto change = node::PlanJoin(*members.config, members.infos, joiner);
-    if (!change.ok()) return reply.Fail(change.status());
-    if (change->ops.empty()) return AnswerJoin(parts, reply);
-    ChangeMembers(parts, *change, [parts, joiner, reply](const Status& status) {
-      status.ok() ? AnswerJoin(parts, reply) : reply.Fail(ExplainRefusedJoin(status, joiner));
-    });
+void AddJoiner(const PartsPtr& parts, const Join& join, const node::MemberChange& change) {
+  if (change.ops.empty()) return AnswerJoin(parts, join);
+  ChangeMembers(parts, change, [parts, join](const Status& status) {
+    status.ok() ? AnswerJoin(parts, join)
+                : join.reply.Fail(ExplainRefusedJoin(status, join.joiner));
   });
 }
 
+// The log counts the join before it happens, so two hosts cannot both get the last one.
+void UseToken(const PartsPtr& parts, const Join& join, const std::string& stored,
+              const Members& members) {
+  const auto change = node::PlanJoin(*members.config, members.infos, join.joiner);
+  if (!change.ok()) return join.reply.Fail(change.status());
+  StoredToken token = StoredToken::Decode(stored);
+  if (!token.HasAdmitted(join.joiner.new_id)) {
+    token.record.add_joined(join.joiner.new_id.value());
+    token.record.add_members(join.joiner.new_id.value());
+  }
+  // One token can replace several lost members.
+  auto& ids = *token.record.mutable_members();
+  for (const raft::ConfigOp& op : change->ops) {
+    if (op.kind == raft::ConfigOpKind::kRemove)
+      ids.erase(std::remove(ids.begin(), ids.end(), op.id.value()), ids.end());
+  }
+  if (token.Encode() == stored) return AddJoiner(parts, join, *change);
+  kv::AuthOp op{.action = kv::AuthAction::kAddJoinToken, .user = stored, .secret = token.Encode()};
+  parts->proposer.Propose(
+      {.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
+      [parts, join, change = *change](const Result<node::Applied>& applied) {
+        if (applied.ok()) return AddJoiner(parts, join, change);
+        const bool was_used = applied.status() == StatusOf(kv::KvError::kUserNotFound);
+        join.reply.Fail(was_used ? Aborted("another host uses the token: repeat the command")
+                                 : applied.status());
+      });
+}
+
+// Returns the stored token.
+Result<std::string> FindToken(const PartsPtr& parts, const std::string& hash, NodeId joiner) {
+  std::string problem = "is wrong or was revoked";
+  const ViewPtr view = parts->context->view();
+  for (const std::string& stored : view->auth().setup().join_tokens) {
+    const StoredToken token = StoredToken::Decode(stored);
+    if (!auth::SameSecret(token.record.hash(), hash)) continue;
+    problem = token.FindProblem(parts->context->node(), joiner);
+    if (problem.empty()) return stored;
+  }
+  return PermissionDenied("the join token " + problem +
+                          ": run `keelctl token create` on a member for a new one");
+}
+
 Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
-  // While the CAs are replaced, a thief of the old ones could fetch the new keys.
-  const std::string ca = CurrentCas(parts).ca();
-  if (ca.find("BEGIN CERTIFICATE") != ca.rfind("BEGIN CERTIFICATE"))
+  const api::Ca ca = CurrentCa(parts);
+  if (ca.key().empty())
+    return FailedPrecondition("this member is a read replica: give the address of a voter");
+  if (ca.certificate().find("BEGIN CERTIFICATE") != ca.certificate().rfind("BEGIN CERTIFICATE"))
     return FailedPrecondition("the cluster trusts several CAs: finish their replacement first");
   const ServiceOptions& options = parts->context->options();
   std::string missing;
@@ -147,36 +248,48 @@ Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
 
 void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const Caller& /*caller*/,
                  const Reply& reply) {
-  constexpr size_t kRequestBytesMax = 1024;
+  constexpr size_t kRequestBytesMax = 2048;
   if (message.ByteSizeLong() > kRequestBytesMax || !node::IsPlainName(message.name()) ||
       message.peerurls_size() != 1 || !ArePeerUrls(message.peerurls())) {
     return reply.Fail(InvalidArgument("a join needs a token, a plain name and one peer URL"));
   }
-  parts->reads.Add([parts, message, reply](const Result<ViewPtr>& view) {
-    if (!view.ok()) return reply.Fail(view.status());
-    const Status valid = CheckJoinSecret(**view, HashJoinSecret(parts, message.secret()),
-                                         parts->context->node().TimeMs());
-    if (!valid.ok()) return reply.Fail(valid);
+  ReadMembers(parts, reply, [parts, message, reply](const Members& members) {
+    const std::string hash = HashJoinSecret(parts, message.secret());
+    const auto keys = net::tls::ReadVouchers(message.public_key());
+    if (keys.size() != 1) return reply.Fail(InvalidArgument("a join needs one public key"));
+    // A repeated join gets the same id.
+    const NodeId id((DecodeFixed64(Hmac(hash, keys.front().key_hash).data()) >> 1) | 1);
+    const Result<std::string> stored = FindToken(parts, hash, id);
+    if (!stored.ok()) return reply.Fail(stored.status());
     if (Status bad = CheckMayJoin(parts, message); !bad.ok()) return reply.Fail(std::move(bad));
     if (!reply.IsWanted()) return reply.Fail(Cancelled("the host has stopped waiting"));
-    AddJoiner(parts,
-              {.new_id = NodeId(parts->context->GenerateId()),
-               .name = message.name(),
-               .peer_url = message.peerurls(0),
-               .replaces = message.replaces(),
-               .is_read_replica = message.read_replica()},
-              reply);
+    const node::Joiner joiner{.new_id = id,
+                              .name = message.name(),
+                              .peer_url = message.peerurls(0),
+                              .replaces = message.replaces(),
+                              .is_read_replica = message.read_replica(),
+                              .key_hash = keys.front().key_hash};
+    UseToken(parts, {joiner, message.public_key(), reply}, *stored, members);
   });
 }
 
 // ---- root's methods, which follow a linearizable read ----
 
+void Certify(const PartsPtr& parts, const api::CertifyRequest& message, const Caller& /*caller*/,
+             const Reply& reply) {
+  const Result<std::string> issued = CertifyReplica(parts, message.public_key(), message.url());
+  if (!issued.ok()) return reply.Fail(issued.status());
+  api::CertifyResponse response;
+  response.set_certificate(*issued);
+  SendWithHeader(reply, std::move(response));
+}
+
 api::ListTokensResponse ListValidTokens(const PartsPtr& parts) {
   api::ListTokensResponse list;
   const ViewPtr view = parts->context->view();
-  for (const std::string& record : view->auth().setup().join_tokens) {
-    const api::JoinToken token = DescribeToken(record);
-    if (parts->context->node().TimeMs() < token.expires_at_ms()) *list.add_tokens() = token;
+  for (const std::string& stored : view->auth().setup().join_tokens) {
+    const StoredToken token = StoredToken::Decode(stored);
+    if (token.FindProblem(parts->context->node()).empty()) *list.add_tokens() = token.Describe();
   }
   return list;
 }
@@ -190,49 +303,55 @@ void CreateJoinToken(const PartsPtr& parts, const api::CreateTokenRequest& messa
                      const Caller& caller, const Reply& reply) {
   if (message.for_ms() == 0 || message.for_ms() > kJoinTokenMsMax)
     return reply.Fail(InvalidArgument("a join token needs a TTL above 0, and of at most a year"));
+  if (message.joins() == 0 || message.joins() > kJoinsPerTokenMax)
+    return reply.Fail(InvalidArgument("a join token is for 1 to 100 joins"));
   if (std::cmp_greater_equal(ListValidTokens(parts).tokens_size(),
                              kv::SetupRecords::kJoinTokensMax))
     return reply.Fail(FailedPrecondition("there are too many join tokens: revoke some"));
   api::CreateTokenResponse response;
   response.set_secret(Hex(auth::RandomSecret().substr(0, kJoinSecretBytes)));
-  response.set_ca(CurrentCas(parts).ca());
-  std::string record;
-  kv::AppendBigEndian64(&record, parts->context->node().TimeMs() + message.for_ms());
-  record += HashJoinSecret(parts, response.secret());
-  *response.mutable_token() = DescribeToken(record);
-  ProposeSetup(parts, {.action = kv::AuthAction::kAddJoinToken, .secret = record}, caller, reply,
-               std::move(response));
+  response.set_ca(CurrentCa(parts).certificate());
+  StoredToken token{.expires_at_ms = parts->context->node().TimeMs() + message.for_ms()};
+  token.record.set_hash(HashJoinSecret(parts, response.secret()));
+  token.record.set_joins(message.joins());
+  const auto config = parts->context->node().status().committed_config;
+  for (const raft::Member& member : config->members()) token.record.add_members(member.id.value());
+  // The caller's own host may have been removed since it was authorised.
+  if (!caller.issuer.IsNone()) token.record.add_members(caller.issuer.value());
+  *response.mutable_token() = token.Describe();
+  ProposeSetup(parts, {.action = kv::AuthAction::kAddJoinToken, .secret = token.Encode()}, caller,
+               reply, std::move(response));
 }
 
 void RevokeJoinToken(const PartsPtr& parts, const api::RevokeTokenRequest& message,
                      const Caller& caller, const Reply& reply) {
   const ViewPtr view = parts->context->view();
   for (const std::string& record : view->auth().setup().join_tokens) {
-    if (DescribeToken(record).id() != message.token_id()) continue;
-    return ProposeSetup(parts, {.action = kv::AuthAction::kRemoveJoinToken, .secret = record},
-                        caller, reply, api::RevokeTokenResponse());
+    if (StoredToken::Decode(record).Describe().id() != message.token_id()) continue;
+    return ProposeSetup(parts, {.action = kv::AuthAction::kRemoveJoinToken, .user = record}, caller,
+                        reply, api::RevokeTokenResponse());
   }
   reply.Fail(NotFound("there is no such join token: `keelctl token list` shows their ids"));
 }
 
-void SaveCas(const PartsPtr& parts, const api::SaveCasRequest& message, const Caller& caller,
-             const Reply& reply) {
-  if (!HasCurrentCas(parts, message.sealed())) {
+void SaveCa(const PartsPtr& parts, const api::SaveCaRequest& message, const Caller& caller,
+            const Reply& reply) {
+  if (!HasCurrentCa(parts, message.sealed())) {
     return reply.Fail(
-        FailedPrecondition("these are not the CAs that the member uses: `keelctl doctor` says "
-                           "whether it can read them"));
+        FailedPrecondition("this is not the CA that the member uses: `keelctl doctor` says "
+                           "whether it can read that"));
   }
   ProposeSetup(
       parts,
-      {.action = kv::AuthAction::kSetSealedCas, .secret = message.sealed().SerializeAsString()},
-      caller, reply, api::SaveCasResponse());
+      {.action = kv::AuthAction::kSetSealedCa, .secret = message.sealed().SerializeAsString()},
+      caller, reply, api::SaveCaResponse());
 }
 
 template <class Request>
 net::UnaryMethod SetupMethod(const PartsPtr& parts, MethodRules rules,
                              void (*handle)(const PartsPtr&, const Request&, const Caller&,
                                             const Reply&)) {
-  if (parts->context->options().client_ca != nullptr) return Unary<Request>(parts, rules, handle);
+  if (parts->context->options().own_ca != nullptr) return Unary<Request>(parts, rules, handle);
   return Unary<Request>(
       parts, rules, [](const PartsPtr&, const Request&, const Caller&, const Reply& reply) {
         reply.Fail(FailedPrecondition(
@@ -250,10 +369,11 @@ void AddSetup(const PartsPtr& parts, net::MethodTable* methods) {
   constexpr MethodRules kOnlyRoot{.access = Access::kRoot};
   methods->AddUnary(service + "GetCa", SetupMethod(parts, kAlways, GetCa));
   methods->AddUnary(service + "Join", SetupMethod(parts, {.access = Access::kAnyone}, JoinCluster));
+  methods->AddUnary(service + "Certify", SetupMethod(parts, kOnlyRoot, Certify));
   methods->AddUnary(service + "CreateToken", SetupMethod(parts, kOnlyRoot, CreateJoinToken));
   methods->AddUnary(service + "ListTokens", SetupMethod(parts, kOnlyRoot, ListJoinTokens));
   methods->AddUnary(service + "RevokeToken", SetupMethod(parts, kOnlyRoot, RevokeJoinToken));
-  methods->AddUnary(service + "SaveCas", SetupMethod(parts, kOnlyRoot, SaveCas));
+  methods->AddUnary(service + "SaveCa", SetupMethod(parts, kOnlyRoot, SaveCa));
 }
 
 }  // namespace keel::server_api

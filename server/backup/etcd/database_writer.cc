@@ -54,7 +54,8 @@ SmallBucket UsersOf(const kv::AuthState& auth) {
   for (const auto& [name, user] : auth.users()) {
     authpb::User stored;
     stored.set_name(name);
-    stored.set_password(user.password_hash);
+    // etcd knows only the first form of an application's password.
+    stored.set_password(user.password_hash.substr(0, user.password_hash.find(' ')));
     for (const std::string& role : user.roles) stored.add_roles(role);
     stored.mutable_options()->set_no_password(user.password_hash.empty());
     users.emplace(name, stored.SerializeAsString());

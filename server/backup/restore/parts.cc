@@ -28,7 +28,7 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   KEEL_RETURN_IF_ERROR(
       engine->Get(NameKey(kv::Family::kState, kv::kMembershipName), &entry).status());
   KEEL_RETURN_IF_ERROR(
-      engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCasName), &old.sealed_cas)
+      engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCaName), &old.sealed_ca)
           .status());
   const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
   if (!decoded.membership.has_value()) return old;

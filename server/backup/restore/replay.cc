@@ -46,8 +46,7 @@ Result<raft::Entry> ToLogEntry(const backup::ArchivedEntry& archived, Index inde
 
 // Returns how many revisions a revocation creates in this state: one for each lease that has keys.
 Result<uint64_t> RevisionsOf(const backup::ArchivedEntry& entry, const kv::Store& store) {
-  const auto envelope = node::DecodeEnvelope(entry.payload);
-  const auto command = envelope.has_value() ? kv::DecodeCommand(envelope->command) : std::nullopt;
+  const auto command = DecodeArchived(entry);
   const auto* revoke =
       command.has_value() ? std::get_if<kv::LeaseRevokeOp>(&command->operation) : nullptr;
   if (revoke == nullptr) return 1;
@@ -63,9 +62,7 @@ Result<uint64_t> RevisionsOf(const backup::ArchivedEntry& entry, const kv::Store
 }
 
 std::optional<kv::ChainHash> CheckpointIn(const backup::ArchivedEntry& entry) {
-  if (static_cast<raft::EntryKind>(entry.kind) != raft::EntryKind::kCommand) return std::nullopt;
-  const auto envelope = node::DecodeEnvelope(entry.payload);
-  const auto command = envelope.has_value() ? kv::DecodeCommand(envelope->command) : std::nullopt;
+  const auto command = DecodeArchived(entry);
   const auto* record =
       command.has_value() ? std::get_if<kv::ArchiveRecord>(&command->operation) : nullptr;
   return record == nullptr ? std::nullopt : backup::DecodeCheckpoint(*record);
@@ -188,6 +185,12 @@ class Replayer {
 };
 
 }  // namespace
+
+std::optional<kv::Command> DecodeArchived(const backup::ArchivedEntry& entry) {
+  if (static_cast<raft::EntryKind>(entry.kind) != raft::EntryKind::kCommand) return std::nullopt;
+  const auto envelope = node::DecodeEnvelope(entry.payload);
+  return envelope.has_value() ? kv::DecodeCommand(envelope->command) : std::nullopt;
+}
 
 Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine) {
   std::vector<raft::Entry> batch;

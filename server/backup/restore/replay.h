@@ -8,9 +8,11 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
+#include "kv/command/command.h"
 #include "kv/engine/engine.h"
 #include "kv/index/state.h"
 #include "server/backup/archive/archive_reader.h"
@@ -23,6 +25,8 @@ class StateMachine;
 
 namespace keel::restore {
 
+// Returns nothing if the entry has no command.
+[[nodiscard]] std::optional<kv::Command> DecodeArchived(const backup::ArchivedEntry& entry);
 // Applies at least one entry. The first must directly follow the machine's last one.
 Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine);
 

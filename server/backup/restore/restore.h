@@ -62,7 +62,7 @@ struct RestoreOptions {
   // Called once the backup has been verified. An error ends the restore in the same way.
   struct OldCluster {
     std::vector<node::MemberInfo> members;
-    std::string sealed_cas;
+    std::string sealed_ca;
     std::set<uint64_t> replaced;
   };
   std::function<Status(const OldCluster&)> on_verified;

@@ -36,13 +36,13 @@ function archiveTiles({ segments, size_bytes }) {
 }
 
 function restoreCard({ directory }) {
-  const [start, to] = cluster.has_own_cas ? ['keelctl restore --address=HOST ', 'to'] : ['--restore-from=', 'restore-to-time'];
+  const [start, to] = cluster.has_own_ca ? ['keelctl restore --address=HOST ', 'to'] : ['--restore-from=', 'restore-to-time'];
   const flags = (time) => command(`${start}${quoteForShell(directory)}${time ? ` --${to}=${time}` : ''}`);
   const shown = h('div', flags());
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => fill(shown, flags(new Date(moment.value).toJSON())) });
   return card(t('Restore a moment'), null, h('div.body',
     h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
-    !cluster.has_own_cas && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
+    !cluster.has_own_ca && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
     h('p', t('You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.')),
     field(t('Moment, in your time zone'), moment), shown));
 }

@@ -190,7 +190,7 @@ function suggestName() {
 
 async function addMember() {
   const join = [h('p', t('Run this on a member. It prints the command for the new host.')), command('keelctl token create')];
-  if (cluster.has_own_cas) return void dialog({ title: t('Add a member'), content: join });
+  if (cluster.has_own_ca) return void dialog({ title: t('Add a member'), content: join });
   const scheme = cluster.self?.peerUrls[0].split(':')[0] ?? 'https';
   const content = [
     h('p', t('Add the member here, and then start it. It votes only after it has caught up.')),
@@ -211,7 +211,7 @@ async function addMember() {
 
 function showStartCommand(peerUrls, name) {
   closeDialogs();
-  if (cluster.has_own_cas) return addMember();
+  if (cluster.has_own_ca) return addMember();
   const all = [...cluster.members.filter((member) => member.hasStarted), { name, peerUrls }];
   const shown = h('div');
   const draw = (clientUrl) => {

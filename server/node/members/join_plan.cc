@@ -55,7 +55,8 @@ Result<MemberChange> PlanJoin(const raft::Config& config, const Membership& memb
                          .peer_urls = {joiner.peer_url},
                          .votes_once_started = !joiner.is_read_replica,
                          .is_read_replica = joiner.is_read_replica,
-                         .reserved_name = joiner.name};
+                         .reserved_name = joiner.name,
+                         .key_hash = joiner.key_hash};
   MemberChange change;
   if (found.replaced != nullptr) {
     if (found.replaced->is_read_replica != added.is_read_replica) {
@@ -67,6 +68,7 @@ Result<MemberChange> PlanJoin(const raft::Config& config, const Membership& memb
     // `member add` and restores reserve no name.
     const std::string& reserved = found.unstarted->reserved_name;
     if ((reserved.empty() || reserved == joiner.name) &&
+        found.unstarted->key_hash == added.key_hash &&
         found.unstarted->votes_once_started == added.votes_once_started &&
         found.unstarted->is_read_replica == added.is_read_replica) {
       return change;

@@ -18,6 +18,7 @@ struct Joiner {
   std::string peer_url;
   std::string replaces = {};  // the name or the hexadecimal id of a lost member; may be empty
   bool is_read_replica = false;
+  std::string key_hash = {};
 };
 
 // Returns a change without operations if an earlier request has added the member. The leader checks

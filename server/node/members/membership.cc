@@ -13,7 +13,8 @@ namespace {
 
 constexpr int kJoinsRestoredFlag = 4;
 constexpr int kNameIsReservedFlag = 8;
-constexpr int kMemberFlags = kJoinsRestoredFlag | kNameIsReservedFlag;
+constexpr int kHasKeyFlag = 16;
+constexpr int kMemberFlags = kJoinsRestoredFlag | kNameIsReservedFlag | kHasKeyFlag;
 
 void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
   AppendVarint64(out, strings.size());
@@ -100,6 +101,13 @@ const MemberInfo* Membership::Find(NodeId id) const {
   return found != members_.end() && found->id == id ? &*found : nullptr;
 }
 
+NodeId Membership::FindOwner(std::string_view key_hash, const raft::Config& config) const {
+  const auto owner = std::ranges::find_if(members_, [&](const MemberInfo& member) {
+    return member.key_hash == key_hash && !config.WasRemoved(member.id);
+  });
+  return key_hash.empty() || owner == members_.end() ? NodeId() : owner->id;
+}
+
 bool Membership::IsReadReplica(NodeId id) const {
   const MemberInfo* const member = Find(id);
   return member != nullptr && member->is_read_replica;
@@ -139,7 +147,9 @@ std::string Membership::Encode() const {
     AppendStrings(&bytes, member.client_urls);
     const int role = member.is_read_replica ? 2 : member.votes_once_started ? 1 : 0;
     bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0) +
-                                      (is_reserved ? kNameIsReservedFlag : 0)));
+                                      (is_reserved ? kNameIsReservedFlag : 0) +
+                                      (member.key_hash.empty() ? 0 : kHasKeyFlag)));
+    if (!member.key_hash.empty()) AppendLengthPrefixed(&bytes, member.key_hash);
   }
   for (const uint64_t id : replaced_) AppendFixed64(&bytes, id);
   return bytes;
@@ -162,6 +172,10 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
         !reader.ReadByte(&flag) || (flag & ~kMemberFlags) > 2) {
       return std::nullopt;
     }
+    std::string_view key_hash;
+    if ((flag & kHasKeyFlag) != 0 && (!reader.ReadLengthPrefixed(&key_hash) || key_hash.empty()))
+      return std::nullopt;
+    member.key_hash = key_hash;
     member.votes_once_started = (flag & 1) != 0;
     member.is_read_replica = (flag & 2) != 0;
     member.joins_restored = (flag & kJoinsRestoredFlag) != 0;

@@ -35,6 +35,8 @@ struct MemberInfo {
   bool joins_restored = false;
   // The name with which a host has joined. It is empty once the member has started.
   std::string reserved_name = {};
+  // In a cluster with its own CA: the hash of the public key of its host. It never changes.
+  std::string key_hash = {};
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
@@ -64,6 +66,8 @@ class Membership {
 
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
+  // Returns the member with this key that `config` has not removed, or none.
+  [[nodiscard]] NodeId FindOwner(std::string_view key_hash, const raft::Config& config) const;
   [[nodiscard]] bool IsReadReplica(NodeId id) const;
   // Returns whether a restored cluster still has its data on one disk, although it is meant to have
   // several members.

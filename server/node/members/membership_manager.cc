@@ -11,6 +11,7 @@ namespace {
 // A member and an operator may each send a change that is based on an old membership.
 MemberInfo MergeChange(const MemberInfo& known, MemberInfo changed) {
   if (changed.peer_urls.empty()) changed.peer_urls = known.peer_urls;
+  if (!known.key_hash.empty()) changed.key_hash = known.key_hash;
   if (!changed.name.empty() || known.name.empty()) return changed;
   MemberInfo moved = known;
   moved.peer_urls = std::move(changed.peer_urls);

@@ -185,7 +185,7 @@ JoiningMember FirstStart::Self() const {
           .peer_urls = config_.initial_advertise_peer_urls,
           .token = config_.token,
           .data_dir = environment_.absolute_data_dir,
-          .has_own_cas = config_.has_own_cas()};
+          .has_own_ca = config_.has_own_ca()};
 }
 
 bool FirstStart::CountsOnSelf(const node::MemberDescription& other) const {
@@ -206,7 +206,7 @@ std::optional<node::MemberInfo> FirstStart::FindSurvivor(
 
 Result<Identity> FirstStart::FindIdentity() {
   // The first host got its data directory from keelctl, and its flags name no other member.
-  if (config_.has_own_cas() && config_.initial_members.size() == 1)
+  if (config_.has_own_ca() && config_.initial_members.size() == 1)
     return RefuseLostMember(config_.name);
   for (int attempt = 1;; ++attempt) {
     Result<Identity> found = TryFindIdentity(config_.initial_members);

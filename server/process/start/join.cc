@@ -11,7 +11,7 @@ namespace {
 
 Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescription& answer,
                            const JoiningMember& self) {
-  if (self.has_own_cas) return RefuseLostMember(node::IsPlainName(lost.name) ? lost.name : "NAME");
+  if (self.has_own_ca) return RefuseLostMember(node::IsPlainName(lost.name) ? lost.name : "NAME");
   const std::string& url = self.peer_urls.front();
   const std::string end = node::EndpointsFlagOf(answer) + "`";
   const std::string replace =

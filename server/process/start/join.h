@@ -21,7 +21,7 @@ struct JoiningMember {
   std::vector<std::string> peer_urls;
   std::string token;
   std::string data_dir;  // for error messages
-  bool has_own_cas = false;
+  bool has_own_ca = false;
 };
 // Returns FAILED_PRECONDITION, with what to do, if this member can never join. Returns UNAVAILABLE
 // if the answering member does not know this one yet; then ask again, or ask another member.

@@ -144,7 +144,7 @@ Status CheckMemberFiles(const Config& config, const Config* running) {
                             &disk, {.directory = config.data_dir, .cluster_token = config.token}));
   if (!record.has_value()) {
     const bool has_founded =
-        config.has_own_cas() && config.joins && config.initial_members.size() == 1;
+        config.has_own_ca() && config.joins && config.initial_members.size() == 1;
     if (running == nullptr) return has_founded ? RefuseLostMember(config.name) : Status();
     return FailedPrecondition(config.data_dir +
                               " does not hold the data of the running member: correct --data-dir");

@@ -1,6 +1,7 @@
 #include "tests/support/node/sim_cluster.h"
 
 #include "base/check.h"
+#include "net/tls/issue.h"
 #include "tests/support/node/sim_dns.h"
 #include "tests/support/node/sim_tcp.h"
 
@@ -19,6 +20,9 @@ SimCluster::SimCluster(const Options& options)
     KEEL_CHECK(files.ok()) << files.status();
     ids.push_back((*files)->record().member);
     infos.push_back({.id = ids.back(), .name = "m" + std::to_string(i + 1)});
+    if (!options.has_keys) continue;
+    tcp_->SetCertificate(ids.back(), net::tls::IssueCertificate({})->certificate);
+    infos.back().key_hash = tcp_->CertificateOf(ids.back())->KeyHash();
   }
   const raft::Config config = raft::Config::OfVoters(ids);
   for (auto& member : members_) {

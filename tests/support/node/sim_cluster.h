@@ -24,6 +24,7 @@ class SimCluster {
     // which links are cut, lossy or slow.
     bool uses_tcp = false;
     DnsFlaws dns_flaws = {};
+    bool has_keys = false;  // with uses_tcp: the members know each other's keys, as under --ca-dir
     uint64_t walls_apart_us = 60'000'000;  // the wall clocks are ahead by less than this
     // These three are passed to each member; see SimMember::Options.
     bool level_engine = false;

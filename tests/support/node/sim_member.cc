@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/node/replacement.h"
 #include "tests/support/node/tcp_transport.h"
 
 namespace keel::node_test {
@@ -99,7 +100,7 @@ Status SimMember::Start() {
   }
   if (options_.on_opened) options_.on_opened(this);
   if (tcp_transport_ != nullptr) {
-    tcp_transport_->Join(node_.get());
+    tcp_transport_->Join(node_.get(), node_->cluster_id());
   } else {
     options_.network->SetSink(id_, node_.get());
   }
@@ -145,19 +146,23 @@ void SimMember::MakeTransport(const node::MemberFiles& files,
     environment->transport = transport_.get();
     return;
   }
-  tcp_transport_ = std::make_unique<TcpTransport>(
-      TcpTransport::Options{.self = {.member = id_,
-                                     .cluster_id = kClusterId,
-                                     .boot = raft::BootId(files.vote().boot),
-                                     .version_max = program_version_.version_max},
-                            .executor = node_role_.get(),
-                            .clock = &clock_,
-                            .network = options_.network,
-                            .tcp = options_.tcp,
-                            .dns = options_.dns,
-                            .election_timeout_ms = options_.node.raft.election_timeout_ms,
-                            .seed = prng_.Next(),
-                            .commit = [this] { return node_->core().commit(); }});
+  tcp_transport_ = std::make_unique<TcpTransport>(TcpTransport::Options{
+      .self = {.member = id_,
+               .boot = raft::BootId(files.vote().boot),
+               .version_max = program_version_.version_max},
+      .executor = node_role_.get(),
+      .clock = &clock_,
+      .network = options_.network,
+      .tcp = options_.tcp,
+      .dns = options_.dns,
+      .election_timeout_ms = options_.node.raft.election_timeout_ms,
+      .seed = prng_.Next(),
+      .commit = [this] { return node_->core().commit(); },
+      .on_replaced =
+          [this, has_begun = false](uint64_t successor) mutable {
+            if (!std::exchange(has_begun, true))
+              node::FenceReplacedCluster(node_.get(), node_role_.get(), successor);
+          }});
   environment->transport = tcp_transport_.get();
   environment->on_members = [this](auto members, auto config) {
     tcp_transport_->SetMembers(members, std::move(config));

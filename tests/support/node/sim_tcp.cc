@@ -1,9 +1,12 @@
 #include "tests/support/node/sim_tcp.h"
 
+#include <openssl/pem.h>
+
 #include <algorithm>
 #include <optional>
 #include <utility>
 
+#include "net/tls/openssl_ptr.h"
 #include "server/peer/framing.h"
 #include "server/peer/handshake.h"
 
@@ -71,6 +74,9 @@ class SimTcp::Stream final : public net::ByteStream {
   Stream(SimTcp* tcp, SocketPtr socket) : tcp_(tcp), socket_(std::move(socket)) {}
   ~Stream() override { tcp_->Close(socket_); }
 
+  [[nodiscard]] const net::tls::PeerCertificate* certificate() const override {
+    return tcp_->CertificateOf(socket_->other->host);
+  }
   void SetOwner(net::StreamOwner* owner) override { socket_->owner = owner; }
   Outcome Peek(std::span<char> into) override {
     if (!socket_->IsReadable()) return {.kind = Outcome::Kind::kWouldBlock};
@@ -146,6 +152,12 @@ void SimTcp::EndProcess(NodeId id, bool loses_power) {
     if (loses_power) socket->state = Socket::State::kGone;
     Close(socket);
   }
+}
+
+void SimTcp::SetCertificate(NodeId id, const std::string& pem) {
+  const net::tls::CertificatePtr parsed(
+      PEM_read_bio_X509(net::tls::ReadFrom(pem).get(), nullptr, nullptr, nullptr));
+  HostOf(id).certificate = std::make_shared<net::tls::PeerCertificate>(parsed.get());
 }
 
 void SimTcp::Move(NodeId id) { HostOf(id).ip = NewAddress(); }

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/io/network.h"
+#include "net/tls/peer_certificate.h"
 #include "tests/support/node/network.h"
 #include "tests/support/node/world.h"
 
@@ -35,6 +36,12 @@ class SimTcp {
   void Move(NodeId id);
   [[nodiscard]] bool HasPower(NodeId id) { return HostOf(id).has_power; }
   [[nodiscard]] std::string AddressOf(NodeId id) { return HostOf(id).ip; }
+
+  // The machine shows this certificate (PEM) from now on, as if its connections had TLS.
+  void SetCertificate(NodeId id, const std::string& pem);
+  [[nodiscard]] const net::tls::PeerCertificate* CertificateOf(NodeId id) {
+    return HostOf(id).certificate.get();
+  }
 
   [[nodiscard]] std::unique_ptr<net::Network::Operation> Listen(
       NodeId id, net::TcpListener::OnAccept on_accept);
@@ -60,6 +67,7 @@ class SimTcp {
     std::string ip;
     Executor* executor = nullptr;  // null while no process runs
     net::TcpListener::OnAccept on_accept;
+    std::shared_ptr<const net::tls::PeerCertificate> certificate = {};
     bool has_power = true;
     bool is_dark = false;
     bool is_proxy_down = false;

@@ -12,24 +12,29 @@ TcpTransport::TcpTransport(Options options) : options_(std::move(options)) {
   FLAGS_minloglevel = google::GLOG_FATAL;  // the transport would log every fault
   options_.tcp->StartProcess(options_.self.member, options_.executor);
   options_.dns->OnProcessStarted(options_.self.member);
+  const net::tls::PeerCertificate* const own = options_.tcp->CertificateOf(options_.self.member);
   auto started = peers::PeerTransport::Start(
       {.listen = {net::Address{}},
+       .tls = {.checks_hosts = false, .own = {.hash = own == nullptr ? "" : own->KeyHash()}},
        .peer_urls = options_.dns->UrlsOf(options_.self.member),
        .link = peers::LinkOptions::ForElectionTimeout(options_.election_timeout_ms),
        .seed = options_.seed},
       {.executor = options_.executor,
        .clock = options_.clock,
        .network = this,
-       .describe_self = [] { return std::string(); },
+       .describe_self = [](bool) { return std::string(); },
        .commit = options_.commit,
-       .on_removed = [this](const std::string&) { is_removed_ = true; }});
+       .on_removed = [this](const std::string&) { is_removed_ = true; },
+       .on_replaced = options_.on_replaced});
   KEEL_CHECK(started.ok()) << started.status();
   transport_ = *std::move(started);
 }
 
-void TcpTransport::Join(node::TransportSink* sink) {
+void TcpTransport::Join(node::TransportSink* sink, uint64_t cluster_id) {
   node_ = sink;
-  transport_->Join(options_.self, this);
+  peers::HandshakeChecker::Self self = options_.self;
+  self.cluster_id = cluster_id;
+  transport_->Join(self, this);
 }
 
 void TcpTransport::SetMembers(const std::shared_ptr<const node::Membership>& members,

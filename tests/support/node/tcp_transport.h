@@ -30,10 +30,11 @@ class TcpTransport final : public node::Transport,
     uint64_t election_timeout_ms = 0;
     uint64_t seed = 0;
     std::function<Index()> commit;
+    std::function<void(uint64_t successor)> on_replaced;
   };
   explicit TcpTransport(Options options);
 
-  void Join(node::TransportSink* sink);
+  void Join(node::TransportSink* sink, uint64_t cluster_id);
   void SetMembers(const std::shared_ptr<const node::Membership>& members,
                   std::shared_ptr<const raft::Config> config);
   void Send(NodeId to, node::Traffic lane, node::PeerMessage message) override;

@@ -35,16 +35,16 @@ class Page:
         for name in names.split():
             output = self.hosts[name].run(text, TOKEN=self.token)
             print(f"---- on {name}: {title}\n{output}", flush=True)
-            if printed := re.search(r"keelctl cluster join \S+ --token (\S+)", output):
+            if printed := re.search(r"echo (\S+) \| keelctl cluster join", output):
                 self.token = printed[1]
 
 
 def break_the_next_start(host):
     """A file that only root can read must show before a restart, and must fail that restart."""
-    host.run("chmod 600 /etc/keel/ca/peer-ca.key")
+    host.run("chmod 600 /etc/keel/ca/ca.key")
     wait_for("doctor names the file", lambda: "could not start again" in host.run("keelctl doctor || true"), 120)
     host.run("if systemctl restart keeld; then false; fi")
-    host.run("chmod 640 /etc/keel/ca/peer-ca.key; keelctl cluster init")
+    host.run("chmod 640 /etc/keel/ca/ca.key; keelctl cluster init")
 
 
 def change_addresses(hosts, change):
@@ -64,6 +64,16 @@ def move_and_return(page, hosts, load):
     for host in hosts:
         host.run("keelctl cluster move a=10.0.0.1 c=10.0.0.3 d=10.0.0.4")
     load.wait_writes(20, 120)
+
+
+def lock_out_a_thief(page, stolen, load):
+    page.run_step("invite e")
+    page.run_step("join as a replica")
+    stolen.run("keelctl get anything")
+    page.run_step("lock out e")
+    assert "belongs to no member" in stolen.run("keelctl get anything --endpoints 10.0.0.1:2379 2>&1 || true")
+    load.wait_writes(20)
+    stolen.run("systemctl stop keeld; rm -r /var/lib/keel/data /etc/keel/keeld.flags /etc/keel/ca")
 
 
 def lose_the_majority(page, survivor, lost):
@@ -91,6 +101,7 @@ def follow_page(hosts):
         page.run_step("upgrade")
         load.wait_writes(20)
         move_and_return(page, [a, c, d], load)
+        lock_out_a_thief(page, e, load)
     break_the_next_start(d)
     load.demand_nothing_lost([a, c, d])
     lose_the_majority(page, a, [c, d])

@@ -177,7 +177,7 @@ ROOT_ONLY = {
     "etcdserverpb.Maintenance": "Defragment Hash HashKV Snapshot MoveLeader Downgrade",
     "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
-    "keel.api.Setup": "CreateToken ListTokens RevokeToken SaveCas",
+    "keel.api.Setup": "Certify CreateToken ListTokens RevokeToken SaveCa",
     "keel.api.Admin": "ListSettings SetSetting ResetSetting Upgrade GetClusterToken RevokeTokens",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
     "keel.api.History": "Keep",

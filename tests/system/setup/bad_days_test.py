@@ -94,7 +94,7 @@ def test_a_second_recovery_also_ends_the_first_cluster(site):
 
 
 @pytest.mark.parametrize("words, has_proof", [(["--replace"], True), ([], False), (["--replace", "stranger"], False)])
-def test_only_a_restore_that_replaces_under_the_same_cas_ends_the_old_cluster(site, words, has_proof):
+def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(site, words, has_proof):
     a, b, c = site.start("abc")
     archive, backup = site.folder / "archive", site.folder / "backup.keel"
     archive.mkdir()
@@ -115,6 +115,37 @@ def test_only_a_restore_that_replaces_under_the_same_cas_ends_the_old_cluster(si
         return
     for host in (b, c):
         wait_for("it has called the new cluster", lambda host=host: "other_cluster" in host.log() or "signed by no trusted CA" in host.log(), 120)
+    at(b, "put", "k", "goes on")
+    assert "cluster_replaced" not in b.log() + c.log()
+
+
+def test_a_restore_on_a_new_host_ends_the_old_cluster_with_the_recovery_key(site):
+    a, b, c = site.start("abc")
+    a.ctl("snapshot", "save", site.folder / "backup.keel")
+    key = shutil.move(a.folder / "recovery.key", site.folder)
+    for host in (a, b, c):
+        host.kill()
+    shutil.rmtree(a.folder)
+    site["e"].restore(site.folder / "backup.keel", "--replace", f"--recovery-key={key}")
+    a.join(site["e"].invite())
+    for host in (b, c):
+        start(host)
+    wait_for("the old cluster is fenced", lambda: is_fenced(b), 120)
+
+
+def test_a_removed_host_cannot_end_the_cluster_with_the_key_of_the_ca(site):
+    a, b, c, thief = site.start("abcd")
+    a.ctl("snapshot", "save", site.folder / "backup.keel")
+    a.ctl("member", "remove", "d")
+    for host in (b, c):
+        at(host, "get", "k")
+    for host in (a, b, c, thief):
+        host.kill()
+    shutil.rmtree(thief.folder / "data")
+    keelctl("restore", site.folder / "backup.keel", "--replace", f"--dir={thief.folder}", f"--address={a.endpoint}")
+    for host in (b, c):
+        start(host)
+    wait_for("they have called the thief", lambda: all("no member has vouched" in host.log() for host in (b, c)), 120)
     at(b, "put", "k", "goes on")
     assert "cluster_replaced" not in b.log() + c.log()
 
@@ -152,6 +183,19 @@ def test_one_address_or_all_can_change(site):
     a.kill()
     assert site["d"].ctl("get", "k") == "k\nv\n"
     keelctl("cluster", "move", "x=127.0.0.9", f"--dir={b.folder}", fails="there is no member x")
+
+
+def test_a_read_replica_gets_a_certificate_for_its_new_address(site):
+    a, r = *site.start("a"), site["r"]
+    r.join(a.invite(), "--read-replica")
+    move(r, "r=127.0.0.2")
+    assert at(r, "put", "k", "v") == "OK\n"
+    for host in (a, r):
+        host.kill()
+    pairs = "a=127.0.0.3", "r=127.0.0.4"
+    for host in (a, r):
+        move(host, *pairs, KEELCTL_COMMAND_TIMEOUT="10s")
+    assert at(r, "get", "k") == "k\nv\n"
 
 
 def test_no_text_of_the_cluster_becomes_a_flag_or_a_command(site):

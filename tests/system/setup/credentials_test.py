@@ -1,13 +1,15 @@
-"""Tests who can use a cluster with its own CAs: applications, strangers, and the clients of a restored copy."""
+"""Tests who can use a cluster with its own CA: applications, strangers, and the clients of a restored copy."""
 
 import json
 import shutil
 import subprocess
 
+import grpc
+
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.cluster import STEADY_LEADER, Cluster, field
 from tests.support.settings import program_path
-from tests.support.site import keelctl
+from tests.support.site import ENVIRONMENT, keelctl
 
 
 def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
@@ -34,6 +36,83 @@ def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
     a.ctl("user", "add", "shop:pw")
     a.ctl(*again, fails="left from an earlier user")
     a.ctl(*again, "--prefix=shop/,other/")
+
+
+def test_an_old_and_a_new_password_overlap_until_the_old_one_is_dropped(site):
+    a, = site.start("a")
+    old = a.add_app("shop", "--prefix=shop/")
+    a.ctl("app", "add", "shop", "--prefix=shop/", "--keep-old", fails="needs --new-password")
+    new = a.add_app("shop", "--prefix=shop/", "--new-password", "--keep-old")
+    assert new != old and a.add_app("shop", "--prefix=shop/") == new
+    for app in (old, new):
+        keelctl("put", "shop/k", "v", **app)
+    assert a.add_app("shop", "--prefix=shop/", "--drop-old") == new
+    keelctl("put", "shop/k", "v", **new)
+    keelctl("put", "shop/k", "v", fails="authentication failed", **old)
+
+
+def connect(host):
+    return grpc.secure_channel(host.endpoint, grpc.ssl_channel_credentials((host.folder / "ca.pem").read_bytes()))
+
+
+def log_in(channel, name, password):
+    return channel.unary_unary("/etcdserverpb.Auth/Authenticate").future(field(1, name.encode()) + field(2, password.encode()))
+
+
+def test_an_application_logs_in_while_strangers_guess(site):
+    a, = site.start("a", "--", "--bcrypt-cost=13")
+    a.ctl("user", "add", "ann:secret")
+    password = a.add_app("shop", "--prefix=shop/")["KEELCTL_PASSWORD"]
+    with connect(a) as channel:
+        guesses = [log_in(channel, name, "guess") for name in ["ann"] * 10 + [f"user{number}" for number in range(50)]]
+        for _ in range(20):
+            assert log_in(channel, "shop", "guess").code() == grpc.StatusCode.INVALID_ARGUMENT
+        assert log_in(channel, "shop", password).code() == grpc.StatusCode.OK
+        assert not all(guess.done() for guess in guesses)
+
+
+def test_an_application_that_may_only_read_can_store_nothing_but_reports(site):
+    a, = site.start("a")
+    app, key = a.add_app("shop", "--prefix=shop/", "--read-only"), "__keel/instances/shop/@"
+    lease = "--lease=" + keelctl("lease", "grant", "600", **app).split()[1]
+    for words in (["put", key, "v"], ["put", key, "v" * 8192, lease], ["add", key, "1"]):
+        keelctl(*words, fails="may write only reports", **app)
+    keelctl("put", key, "v", lease, **app)
+    with grpc.secure_channel(a.endpoint, grpc.ssl_channel_credentials(*((a.folder / f"{name}.pem").read_bytes() for name in ("ca", "root", "root")))) as channel:
+        for first in range(1, 10_000, 101):
+            puts = (field(2, field(2, field(1, f"{key}{number}".encode()))) for number in range(first, first + 101))
+            channel.unary_unary("/etcdserverpb.KV/Txn")(b"".join(puts))
+    keelctl("put", key + "new", "v", lease, fails="10,000 reports", **app)
+    keelctl("put", key, "changed", lease, **app)
+    other = a.add_app("mail", "--prefix=mail/", "--read-only")
+    keelctl("put", "__keel/instances/mail/@", "v", "--lease=" + keelctl("lease", "grant", "600", **other).split()[1], **other)
+
+
+def test_a_restore_needs_only_the_recovery_file_and_names_what_it_revives(site):
+    key, archive = site.folder / "key", site.folder / "archive"
+    key.write_text("1" * 64)
+    archive.mkdir()
+    a, = site.start("a", "--", f"--archive-key-file={key}", f"--archive={archive}")
+    a.add_app("shop", "--prefix=shop/")
+    wait_for("the archive has a base", lambda: list(archive.rglob("base-*")), 120)
+    recovery = site.folder / "later.key"
+    recovery.write_text("2" * 64)
+    assert "also has the key of the backups" in a.init(f"--recovery-key={recovery}")
+    revision = json.loads(a.ctl("put", "k", "v", "-w=json"))["header"]["revision"]
+    a.add_app("shop", "--prefix=shop/", "--new-password")
+    a.ctl("user", "add", "bob:secret")
+    a.ctl("put", "last", "archived")
+    wait_for("the archive has all writes", lambda: "archived" in subprocess.run(
+        [program_path("keelctl"), "history", "last", f"--archive={archive}", f"--key-file={key}"], capture_output=True, text=True, check=False,
+        env={**ENVIRONMENT, "KEELCTL_CONFIG": str(a.folder / "keelctl.conf")}).stdout, 120)
+    a.kill()
+    key.write_text("3" * 64 + "\n" + "1" * 64)
+    keelctl("restore", archive, "--dry-run", f"--recovery-key={key}", fails="not the recovery key")
+    said = subprocess.run([program_path("keelctl"), "restore", archive, f"--to={revision}", "--replace", f"--recovery-key={recovery}", *site["b"].place],
+                          env=ENVIRONMENT, capture_output=True, text=True, check=False)
+    assert said.returncode == 0 and 'the password of "shop" changed' in said.stderr and 'the user "bob" changed' in said.stderr, said.stderr
+    assert "root" not in said.stderr and "does not show all" not in said.stderr
+    site["c"].join(site["b"].invite(), fails="--archive-key-file=FILE")
 
 
 def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
@@ -69,6 +148,8 @@ def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld)
 def test_a_member_is_closed_before_its_logins_are_on(site):
     a, cas = site["a"], site.folder / "cas"
     keelctl("cert", f"--dir={cas}")
+    shutil.copy(cas / "client.pem", cas / "vouchers.pem")
+    shutil.copy(cas / "client.key", cas / "member.key")
     flags = [f"--ca-dir={cas}", f"--data-dir={a.folder}", f"--listen-client-urls=https://{a.endpoint}",
              f"--listen-peer-urls=https://127.0.0.1:{a.port + 1}"]
     with subprocess.Popen(["setpriv", "--pdeathsig=KILL", program_path("keeld"), *flags], stderr=subprocess.PIPE, text=True) as member:
@@ -82,7 +163,7 @@ def test_a_member_is_closed_before_its_logins_are_on(site):
             member.kill()
 
 
-def test_only_the_recovery_key_brings_the_cas_back(site):
+def test_only_the_recovery_key_brings_the_ca_back(site):
     a, = site.start("a")
     app, invitation = a.add_app("shop", "--prefix=shop/"), a.invite()
     keelctl("put", "shop/k", "v", **app)
@@ -93,12 +174,14 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     drill, new = site["drill"], site["new"]
     a.restore(backup, fails="never overwrites data")
 
-    assert "The CAs differ" in drill.restore(backup)
+    assert "The CA differs" in drill.restore(backup)
     keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", "--command-timeout=5s", fails="Error", **app)
     assert keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", f"--cacert={drill.folder}/ca.pem", **app) == "shop/k\nv\n"
 
     drill.restore(backup, f"--recovery-key={key}", fails="never overwrites data")
     new.restore(backup, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
+    keelctl("restore", backup, "--dry-run", f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
+    keelctl("restore", backup, "--dry-run", f"--recovery-key={key}")
     new.restore(backup, f"--recovery-key={key}", fails="still runs")
     a.kill()
     assert "its clients trust it" in new.restore(backup, f"--recovery-key={key}")
@@ -132,9 +215,11 @@ def test_a_second_restore_of_a_backup_repeats_no_revision(site):
     assert revisions == sorted(set(revisions))
 
 
-def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):
+def test_a_new_ca_ends_the_certificates_of_the_old_one(site):
     """These are the steps of docs/reference/security.md."""
     hosts = a, b = site.start("ab")
+    replica = site["r"]
+    replica.join(a.invite(), "--read-replica")
     old, new = shutil.copytree(a.folder / "ca", site.folder / "old"), site.folder / "new"
     stolen = shutil.copy(a.folder / "root.pem", old)
     keelctl("cert", f"--dir={new}", "--days=36500")
@@ -142,20 +227,23 @@ def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):
     a.ctl("snapshot", "save", backup)
     key.write_text("1" * 64)
     for ending, sources in ((".pem", (old, new)), (".key", (new,)), (".pem", (new,))):
-        for host in hosts:
-            for name in ("ca" + ending, "peer-ca" + ending):
-                (host.folder / "ca" / name).write_bytes(b"".join((source / name).read_bytes() for source in sources))
-        wait_for("doctor notices the change", lambda: "cas-not-in-backups" in a.doctor())
+        name = "ca" + ending
+        for host in hosts + ([replica] if ending == ".pem" else []):
+            (host.folder / "ca" / name).write_bytes(b"".join((source / name).read_bytes() for source in sources))
+        wait_for("doctor notices the change", lambda: "ca-not-in-backups" in a.doctor())
         for host in hosts:
             assert "Move the recovery key" not in host.init(f"--recovery-key={key}")
+        replica.init()
         if ending == ".key":
             site["thief"].join(a.invite(), fails="trusts several CAs")
+    replica.kill()
+    replica.init()
     b.kill()
     b.join(earlier)
     site["thief"].join([*earlier[:2], a.invite()[-1][:-32] + earlier[-1][-32:]], fails="is wrong or was revoked")
-    assert "cas-not-in-backups" not in a.doctor()
+    assert "ca-not-in-backups" not in a.doctor()
     a.ctl("get", "k", f"--cert={stolen}", f"--key={stolen}", "--command-timeout=5s", fails="Error")
     a.kill()
     shutil.rmtree(a.folder / "data")
     old_key, = a.folder.glob("recovery.key*")
-    a.restore(backup, f"--recovery-key={old_key}", fails="other CAs than the backup")
+    a.restore(backup, f"--recovery-key={old_key}", fails="another CA than the backup")

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -19,7 +20,8 @@ from tests.support.tls_cluster import Authority
 
 def test_two_hosts_join_at_once_and_all_commands_can_be_repeated(site):
     a, b, c = (site[name] for name in "abc")
-    printed, = (line.split()[3:] for line in a.init().splitlines() if line.startswith("  keelctl cluster join "))
+    (token, url), = re.findall(r"  echo (\S+) \| keelctl cluster join (\S+)", a.init())
+    printed = url, "--token", token
     with concurrent.futures.ThreadPoolExecutor() as pool:
         assert all("It votes" in output for output in pool.map(lambda host: host.join(printed), (b, c)))
     a.ctl("put", "k", "v")
@@ -42,7 +44,7 @@ def test_two_hosts_join_at_once_and_all_commands_can_be_repeated(site):
 def test_of_two_hosts_that_join_at_once_with_one_name_only_one_gets_it(site):
     a, b, c = (site[name] for name in "abc")
     a.init()
-    invitation = a.invite()
+    invitation = a.invite("--joins=3")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         joins = {host: pool.submit(host.join, invitation, "--name=twin") for host in (b, c)}
     refused, = (host for host, join in joins.items() if join.exception())
@@ -66,7 +68,7 @@ def test_a_wrong_expired_or_revoked_token_changes_nothing(site):
     b.join(a.invite(), f"--address={a.endpoint}", fails="uses the port")
     b.join(a.invite(), "--", "--bogus=1", fails="bogus")
     b.ctl("get", "k", fails="keelctl.conf")
-    assert a.names() == ["a"] and not list(b.folder.rglob("*.key")) and not b.is_running()
+    assert a.names() == ["a"] and not list(b.folder.glob("ca/*")) and not b.is_running()
     path = site.folder / "token"
     assert "keel1_" not in a.ctl("token", "create", f"--token-file={path}")
     b.join([a.endpoint, f"--token-file={path}"])
@@ -99,7 +101,7 @@ def test_a_false_cluster_never_gets_the_secret(site, shown):
 def test_a_lost_disk_starts_no_second_cluster_and_one_command_replaces_it(site):
     a, b, c = site.start("abc")
     a.ctl("put", "k", "v")
-    invitation = b.invite()
+    invitation = b.invite("--joins=3")
     site["d"].join(invitation, "--replace=c", "--timeout=1s", fails="c is still running")
     site["d"].join(invitation, "--replace=x", fails="there is no member x")
     for host in (a, c):
@@ -142,25 +144,30 @@ def test_a_read_replica_serves_reads_and_watches_and_never_votes(site):
     a.ctl("put", "shop/k", "alone")
 
 
-def test_a_read_replica_can_continue_a_lost_cluster_but_not_one_that_refuses_its_certificate(site):
+def test_a_member_that_refuses_the_certificate_counts_as_running(site):
+    a, b = site.start("ab")
+    b.kill()
+    keelctl("cert", f"--dir={site.folder}/other")
+    for name in ("ca.pem", "ca.key"):
+        shutil.copy(site.folder / "other" / name, b.folder / "ca")
+    keelctl("cluster", "recover", "--yes", f"--dir={b.folder}", fails="a majority of the cluster answered")
+    assert a.is_running()
+
+
+def test_a_read_replica_continues_a_lost_cluster_with_the_recovery_key(site):
     a, r = *site.start("a"), site["r"]
     r.join(a.invite(), "--read-replica")
     a.ctl("put", "k", "v")
     r.ctl("get", "k", f"--endpoints={r.endpoint}")
     assert " replica " in r.ctl("status")
-    r.kill()
-    with open(r.folder / "keeld.flags", "a", encoding="utf-8") as flags:
-        flags.write("--force-new-cluster\n")
-    keelctl("cert", f"--dir={site.folder}/other")
-    for name in ("peer-ca.pem", "peer-ca.key"):
-        shutil.copy(site.folder / "other" / name, r.folder / "ca")
-    r.init(fails="a majority of the cluster answered")
     a.kill()
+    keelctl("cluster", "recover", "--yes", f"--dir={r.folder}", fails="lacks the key of the CA")
+    r.kill()
     assert "Recover from r" in keelctl("survivor", r.folder)
-    (r.folder / "data/forced").unlink()
-    r.init()
+    keelctl("snapshot", "save", site.folder / "saved", f"--data-dir={r.folder}/data")
+    shutil.rmtree(r.folder / "data")
+    assert "its clients trust it" in r.restore(site.folder / "saved", "--replace", f"--recovery-key={a.folder}/recovery.key")
     site["b"].join(r.invite())
-    r.ctl("move-leader", "b")
     assert site["b"].ctl("get", "k") == "k\nv\n" and " replica " not in r.ctl("status")
 
 
@@ -194,8 +201,8 @@ def finish_and_leave(first, host, invitation):
 
 def test_a_join_that_is_killed_at_any_step_can_be_repeated(site):
     a, b = *site.start("a"), site["b"]
-    invitation = a.invite()
     for step in itertools.count(1):
+        invitation = a.invite()
         if not kill_at_rename(step, "join", *invitation, *b.place):
             break
         finish_and_leave(a, b, invitation)
@@ -204,8 +211,8 @@ def test_a_join_that_is_killed_at_any_step_can_be_repeated(site):
 
 def test_a_join_survives_a_power_failure_at_each_step_of_the_first_start(site):
     a, b = *site.start("a"), site["b"]
-    invitation = a.invite()
     for event in ("starting", "directory_open", "joining", "started", "members count=2"):
+        invitation = a.invite()
         with subprocess.Popen([program_path("keelctl"), "cluster", "join", *invitation, *b.place], env=ENVIRONMENT) as command:
             wait_for(f"keeld logs {event}", lambda event=event: f"event={event}" in b.log(), 120, pause_s=0.001)
             b.send(signal.SIGKILL)

@@ -1,6 +1,7 @@
 #include "tools/keelctl/calls/accounts.h"
 
 #include "api/etcdserverpb/auth.pb.h"
+#include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
 
 namespace keel::ctl {
@@ -31,7 +32,8 @@ Status CreateRole(Calls& calls, const NewRole& role) {
 Status CreateUser(Calls& calls, const NewUser& user) {
   pb::AuthUserAddRequest add;
   add.set_name(user.name);
-  add.set_password(user.password);
+  user.hash.empty() ? add.set_password(user.password)
+                    : add.set_hashedpassword(EncodeBase64(user.hash));
   add.mutable_options()->set_no_password(user.password.empty());
   const Status added = calls.Any<pb::AuthUserAddResponse>(method::kUserAdd, add).status();
   if (added.message().find("user name already exists") == std::string::npos)

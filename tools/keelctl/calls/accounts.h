@@ -21,6 +21,7 @@ struct NewUser {
   std::string name;
   std::string password = {};  // empty: the user needs a certificate
   std::string role;
+  std::string hash = {};  // if not empty, the cluster stores this instead of hashing the password
 };
 // An existing user keeps its password and its other roles.
 Status CreateUser(Calls& calls, const NewUser& user);

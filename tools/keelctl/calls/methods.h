@@ -62,10 +62,11 @@ inline constexpr std::string_view kResign = "/v3electionpb.Election/Resign";
 
 inline constexpr std::string_view kGetCa = "/keel.api.Setup/GetCa";
 inline constexpr std::string_view kJoin = "/keel.api.Setup/Join";
+inline constexpr std::string_view kCertify = "/keel.api.Setup/Certify";
 inline constexpr std::string_view kCreateToken = "/keel.api.Setup/CreateToken";
 inline constexpr std::string_view kListTokens = "/keel.api.Setup/ListTokens";
 inline constexpr std::string_view kRevokeToken = "/keel.api.Setup/RevokeToken";
-inline constexpr std::string_view kSaveCas = "/keel.api.Setup/SaveCas";
+inline constexpr std::string_view kSaveCa = "/keel.api.Setup/SaveCa";
 
 inline constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 inline constexpr std::string_view kAuthEnable = "/etcdserverpb.Auth/AuthEnable";

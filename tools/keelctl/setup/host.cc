@@ -11,6 +11,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/fs/read_file.h"
 #include "base/process/command_output.h"
 #include "base/text.h"
@@ -19,7 +20,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/program.h"
-#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
@@ -48,13 +49,6 @@ bool IsOperatorsFlag(std::string flag) {
 }
 
 bool PathExists(const std::string& path) { return access(path.c_str(), F_OK) == 0; }
-
-std::array<std::pair<const char*, std::string*>, 4> FilesOfCas(api::Cas* cas) {
-  return {{{"ca/ca.pem", cas->mutable_ca()},
-           {"ca/ca.key", cas->mutable_ca_key()},
-           {"ca/peer-ca.pem", cas->mutable_peer_ca()},
-           {"ca/peer-ca.key", cas->mutable_peer_ca_key()}}};
-}
 
 // These texts come from the cluster, and must not become further lines in this host's files.
 Status CheckPlain(const Host::Cluster& cluster) {
@@ -117,12 +111,12 @@ Status Host::Prepare() {
     }
     return InvalidArgument("cannot pass " + Quote(flag) +
                            " to keeld: write --NAME=VALUE, and leave the flags for names, "
-                           "addresses, CAs and restores to keelctl");
+                           "addresses, the CA and restores to keelctl");
   }
   KEEL_ASSIGN_OR_RETURN(keeld_, FindProgram("keeld", context_.Variable("PATH")));
   if (uses_systemd_) {
     KEEL_ASSIGN_OR_RETURN(service_, KeeldService::OfSystemd(keeld_));
-    // keeld may read the CAs, but not change them. New files there get the folder's group.
+    // keeld may read the keys, but not change them. New files there get the folder's group.
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -g keel -m 2750 /etc/keel/ca"));
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -o keel -g keel -m 0700 /var/lib/keel"));
   } else {
@@ -278,7 +272,7 @@ Status Host::ChooseMember(const net::Address* cluster) {
   return CheckOperatorsFlags();
 }
 
-// A mistake must show before a join changes the members, or a long restore begins. The real CAs are
+// A mistake must show before a join changes the members, or a long restore begins. The real CA is
 // not known yet.
 Status Host::CheckOperatorsFlags() const {
   if (extra_flags_.empty() && std::ranges::none_of(flags_, IsOperatorsFlag)) return {};
@@ -286,11 +280,11 @@ Status Host::CheckOperatorsFlags() const {
   KEEL_RETURN_IF_ERROR(RunQuietly(std::string("install -d ") +
                                   (uses_systemd_ ? "-g keel -m 2750 -- " : "-- ") +
                                   ShellQuote(scratch + "/ca")));
-  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, MakeCas());
-  KEEL_RETURN_IF_ERROR(WriteCas(cas, scratch));
-  KEEL_RETURN_IF_ERROR(
-      WriteFile(scratch + "/" + kStagedFlagsFile,
-                FormatFlags({.cas = cas, .token = "sample", .cert_validity_s = 3'600}), 0644));
+  Cluster sample{.keys = {}, .token = "sample", .cert_validity_s = 3'600};
+  KEEL_ASSIGN_OR_RETURN(sample.keys.ca, MakeCa());
+  KEEL_ASSIGN_OR_RETURN(sample.keys.member, MakeMemberKey());
+  KEEL_RETURN_IF_ERROR((HostKeys{scratch, keys().mode}.Write(sample.keys)));
+  KEEL_RETURN_IF_ERROR(WriteFile(scratch + "/" + kStagedFlagsFile, FormatFlags(sample), 0644));
   Status checked = CheckFlags(scratch);
   std::error_code ignored;
   std::filesystem::remove_all(scratch, ignored);
@@ -325,19 +319,10 @@ Status Host::CheckUnchanged(const LocalMember& before) const {
   return {};
 }
 
-Result<api::Cas> Host::ReadCas() const {
-  api::Cas cas;
-  for (const auto& [name, text] : FilesOfCas(&cas)) {
-    KEEL_ASSIGN_OR_RETURN(*text, ReadFile(PathOf(name)));
-  }
-  return cas;
-}
-
-Status Host::WriteCas(api::Cas cas, const std::string& parent) const {
-  for (const auto& [name, text] : FilesOfCas(&cas)) {
-    KEEL_RETURN_IF_ERROR(WriteFile(parent + "/" + name, *text, uses_systemd_ ? 0640 : 0600));
-  }
-  return {};
+Status Host::UseArchiveKey(const std::string& key) {
+  if (key.empty() || HasFlag("--archive-key-file=")) return {};
+  extra_flags_.push_back("--archive-key-file=" + keys().PathOf("backup.key"));
+  return keys().WriteOne("backup.key", keel::Hex(key) + "\n");
 }
 
 Status Host::WriteProfile(std::vector<std::string> endpoints) const {
@@ -353,7 +338,7 @@ Status Host::WriteProfile(std::vector<std::string> endpoints) const {
 
 Status Host::Stage(const Cluster& cluster) {
   KEEL_RETURN_IF_ERROR(CheckPlain(cluster));
-  KEEL_RETURN_IF_ERROR(WriteCas(cluster.cas, directory_));
+  KEEL_RETURN_IF_ERROR(keys().Write(cluster.keys));
   KEEL_RETURN_IF_ERROR(WriteProfile(cluster.endpoints));
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
   return CheckFlags(directory_);
@@ -371,31 +356,15 @@ Status Host::Commit() {
 
 // ---- starting ----
 
-// Every run does this, so that these files follow a replaced CA. The certificate and its key share
-// a file, so that they are replaced together.
-Status Host::WriteOperatorFiles() {
-  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, ReadCas());
-  KEEL_ASSIGN_OR_RETURN(const net::tls::KeyPair root, MakeOperatorCertificate(cas));
-  KEEL_RETURN_IF_ERROR(WriteFile(PathOf("root.pem"), root.certificate + root.key));
-  return WriteFile(PathOf("ca.pem"), cas.ca(), 0644);
-}
-
-keel::TlsOptions Host::RootTls(const std::string& server_name) const {
-  return {.certificate_file = PathOf("root.pem"),
-          .key_file = PathOf("root.pem"),
-          .trusted_ca_file = PathOf("ca.pem"),
-          .server_name = server_name};
-}
-
 Status Host::Start(Until until) {
-  KEEL_RETURN_IF_ERROR(WriteOperatorFiles());
+  KEEL_RETURN_IF_ERROR(keys().WriteOperatorFiles());
   KEEL_RETURN_IF_ERROR(service_->Start());
   // Behind NAT, a host may not reach its own public address.
   const bool listens_everywhere = member_.listen_host == "0.0.0.0";
   calls_ = std::make_unique<Calls>(OptionsAt(
       context_,
       HttpsUrl(listens_everywhere ? "127.0.0.1" : member_.listen_host, member_.client_port),
-      RootTls(member_.host)));
+      keys().RootTls()));
   auto now = std::chrono::steady_clock::now();
   const auto deadline = now + std::chrono::microseconds(context_.flags().DurationUs("timeout"));
   const std::string hint = member_.name +
@@ -419,6 +388,24 @@ Status Host::Start(Until until) {
     context_.terminal().Note("still waiting: a large store takes minutes to copy. Otherwise " +
                              hint);
   }
+}
+
+Status Host::RenewCertificate() {
+  KEEL_ASSIGN_OR_RETURN(const auto list, calls_->Any<pb::MemberListResponse>(
+                                             method::kMemberList, pb::MemberListRequest()));
+  KEEL_ASSIGN_OR_RETURN(const std::string old, ReadFile(keys().PathOf("replica.pem")));
+  api::CertifyRequest request;
+  request.set_public_key(old);
+  request.set_url(member_.client_url());
+  for (const pb::Member& voter : list.members()) {
+    if (voter.islearner() || voter.clienturls().empty()) continue;
+    const auto reply =
+        calls_->At<api::CertifyResponse>(voter.clienturls(0), method::kCertify, request);
+    if (!reply.ok()) continue;
+    KEEL_RETURN_IF_ERROR(keys().WriteOne("replica.pem", reply->certificate()));
+    return keys().WriteOperatorFiles();
+  }
+  return Unavailable("no voter has answered");
 }
 
 // The list shows the role that a member shall have, and its status whether it still learns.

@@ -14,6 +14,7 @@
 
 #include "api/keel/setup.pb.h"
 #include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/setup/host_keys.h"
 #include "tools/keelctl/setup/keeld_service.h"
 #include "tools/keelctl/setup/local_member.h"
 
@@ -67,9 +68,13 @@ class Host {
   // this also stops keeld, and checks that a new one could start.
   Status ChooseMember(const net::Address* cluster);
 
-  [[nodiscard]] Result<api::Cas> ReadCas() const;
+  [[nodiscard]] HostKeys keys() const { return {directory_, uses_systemd_ ? 0640U : 0600U}; }
+  // Asks a voter for a new certificate of this read replica. Requires that Start() has succeeded.
+  Status RenewCertificate();
+  // Gives keeld this key for its backups, unless the operator has chosen one.
+  Status UseArchiveKey(const std::string& key);
   struct Cluster {
-    api::Cas cas;
+    HostKeys::Contents keys;
     std::string token;
     int64_t cert_validity_s = 0;
     std::vector<std::string> peers = {};      // the other members, as NAME=URL
@@ -92,7 +97,6 @@ class Host {
   // Starts keeld, and waits.
   Status Start(Until until = Until::kItServes);
   Status Stop() { return service_->Stop(); }
-  [[nodiscard]] keel::TlsOptions RootTls(const std::string& server_name) const;
   // Calls this member as root. Requires that Start() has succeeded.
   [[nodiscard]] Calls& calls() const { return *calls_; }
   // Returns the lines that say how to use the member.
@@ -105,10 +109,8 @@ class Host {
   Status ReadFlags();
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
-  Status WriteCas(api::Cas cas, const std::string& parent) const;
   Status CheckFlags(const std::string& parent) const;
   Status CheckOperatorsFlags() const;
-  Status WriteOperatorFiles();
   Status CheckServes(Until until);
   [[nodiscard]] std::string ExplainFailure() const;
 

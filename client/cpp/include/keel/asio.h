@@ -148,7 +148,7 @@ class AsioOperation final : public Cancellable {
   // that thread may be waiting for the mutex.
   void CancelOperation() override {
     MutexLock lock(&mutex_);
-    const std::optional<Handler> handler = std::move(handler_);
+    [[maybe_unused]] const std::optional<Handler> handler = std::move(handler_);
     const Operation operation = std::exchange(operation_, {});
     handler_.reset();
     executor_ = nullptr;

@@ -68,14 +68,15 @@ class PeerTlsTest : public testing::Test {
     options.peer_urls = {
         "https://127.0.0.1:1"};  // others use it only while they do not know the id
     auto started = PeerTransport::Start(
-        options,
-        {.executor = &executor_,
-         .clock = &clock_,
-         .network = net::SystemNetwork::Of(&executor_),
-         .describe_self =
-             [id] { return node::EncodeMemberDescription({.member = id, .name = NameOf(id)}); },
-         .commit = [commit] { return commit; },
-         .on_removed = [](const std::string&) {}});
+        options, {.executor = &executor_,
+                  .clock = &clock_,
+                  .network = net::SystemNetwork::Of(&executor_),
+                  .describe_self =
+                      [id](bool) {
+                        return node::EncodeMemberDescription({.member = id, .name = NameOf(id)});
+                      },
+                  .commit = [commit] { return commit; },
+                  .on_removed = [](const std::string&) {}});
     ASSERT_TRUE(started.ok()) << started.status();
     member.transport = *std::move(started);
   }

@@ -65,7 +65,7 @@ class TransportTest : public testing::Test {
         options, {.executor = &executor_,
                   .clock = &clock_,
                   .network = net::SystemNetwork::Of(&executor_),
-                  .describe_self = [&member] { return member.description; },
+                  .describe_self = [&member](bool) { return member.description; },
                   .commit = [] { return Index(5); },
                   .on_removed = [this](const std::string& reason) { removed_ = reason; }});
     ASSERT_TRUE(started.ok()) << started.status();

@@ -1,15 +1,20 @@
 #include "tools/keelctl/commands/backup/backup_source.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "base/numbers.h"
 #include "base/timestamp.h"
+#include "server/backup/archive/verify.h"
+#include "server/backup/restore/access_changes.h"
 #include "server/backup/s3/address.h"
 #include "tools/etcd_import/etcd_restore.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/history/moment.h"
+#include "tools/keelctl/setup/ca.h"
+#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 
@@ -39,6 +44,11 @@ bool BackupSource::IsSnapshot() {
 
 Status BackupSource::Announce() {
   KEEL_ASSIGN_OR_RETURN(key_, KeyOf(context_));
+  RecoveryFile recovery;
+  if (context_.flags().IsSet("recovery-key")) {
+    KEEL_ASSIGN_OR_RETURN(recovery, RecoveryFile::Read(context_.flags().Text("recovery-key")));
+    if (!context_.flags().IsSet("key-file")) key_ = recovery.archive_key;
+  }
   is_of_etcd_ = restore::IsEtcdData(&files_, address_);
   KEEL_ASSIGN_OR_RETURN(const std::string text,
                         is_of_etcd_ || IsSnapshot() ? PlanSnapshot() : PlanArchive());
@@ -49,7 +59,56 @@ Status BackupSource::Announce() {
     context_.Out(plan + "\n");
   }
   for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
-  return {};
+  return recovery.recovery_key.empty() ? Status() : CheckRecoveryKey(recovery.recovery_key);
+}
+
+// The key may have changed after the base. The restore checks it again, for its exact moment.
+Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
+  if (is_of_etcd_) return UnsealCa("", recovery_key).status();
+  Progress progress(&context_.terminal(), ProgressInBytes("checking the recovery key"));
+  const auto file =
+      archive_.has_value()
+          ? backup::OpenBase(*archive_, *plan_.bases.front())
+          : backup::SnapshotFileReader::Open({.files = &files_, .path = address_, .key = key_});
+  const auto sealed = file.ok() ? restore::ReadSealedCa(file->get(), ShowRestoreProgress(&progress))
+                                : file.status();
+  // A restore can use an older base.
+  if (sealed.status().code() == Code::kDataLoss && !context_.flags().Switch("dry-run")) return {};
+  KEEL_RETURN_IF_ERROR(sealed.status());
+  Status fits = UnsealCa(*sealed, recovery_key).status();
+  if (fits.ok() || !archive_.has_value()) return fits;
+  const auto visit = [&](const kv::AuthOp& op, uint64_t /*time_ms*/) {
+    if (op.action == kv::AuthAction::kSetSealedCa && !fits.ok())
+      fits = UnsealCa(op.secret, recovery_key).status();
+  };
+  const auto read = restore::ForEachAuthOp(
+      *archive_, plan_.bases.front()->at.index, visit,
+      [&progress](const auto& /*at*/) { return ShowRestoreProgress(&progress)({}); });
+  return fits.ok() || read.ok() ? fits : read.status();
+}
+
+// A restore takes these changes back, so it may revive a password that was stolen.
+void BackupSource::WarnOfLaterAccessChanges(Index restored) {
+  std::map<std::string, uint64_t> changed;
+  const auto visit = [&changed](const kv::AuthOp& op, uint64_t time_ms) {
+    if (op.action >= kv::AuthAction::kAddTokenKey) return;
+    const bool is_password = op.action == kv::AuthAction::kUserSetPassword;
+    changed[!op.user.empty()   ? (is_password ? "the password of " : "the user ") + Quote(op.user)
+            : !op.role.empty() ? "the role " + Quote(op.role)
+                               : "whether logins are on"] = time_ms;
+  };
+  Progress progress(&context_.terminal(),
+                    {.what = "looking for later changes of users", .write = HumanCount});
+  const auto is_complete =
+      restore::ForEachAuthOp(*archive_, restored, visit, ShowRestoreProgress(&progress));
+  for (const auto& [what, time_ms] : changed) {
+    context_.terminal().Note("warning: " + what + " changed at " + FormatTimestamp(time_ms) +
+                             ", and the restore has taken that back: repeat the change");
+  }
+  if (is_complete.value_or(false)) return;
+  context_.terminal().Note(
+      "warning: the archive does not show all later changes of users, roles and passwords: check "
+      "them");
 }
 
 Result<std::string> BackupSource::PlanSnapshot() {
@@ -119,6 +178,7 @@ Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions opti
       context_.terminal().Note("restored from an older base, because a newer one is damaged: " +
                                damage);
     }
+    WarnOfLaterAccessChanges(point.at.index);
   }
   return outcome;
 }

@@ -20,7 +20,8 @@ class BackupSource {
   explicit BackupSource(const CommandContext& context) : context_(context) {}
 
   [[nodiscard]] const std::string& address() const { return address_; }
-  // Finds what a restore would bring back, and prints that. It reads little and writes nothing.
+  // Finds what a restore would bring back, and prints that. It writes nothing, and reads little
+  // unless it has a recovery key to check.
   Status Announce();
   // Creates the member that `options` name, and adds all other options. Requires Announce().
   struct Outcome {
@@ -35,6 +36,8 @@ class BackupSource {
   [[nodiscard]] bool IsSnapshot();
   [[nodiscard]] Result<std::string> PlanArchive();
   [[nodiscard]] Result<std::string> PlanSnapshot();
+  Status CheckRecoveryKey(const std::string& recovery_key);
+  void WarnOfLaterAccessChanges(Index restored);
 
   const CommandContext& context_;
   const std::string address_ = context_.words().front();

@@ -128,7 +128,7 @@ constexpr Flag kRestoreSourceFlags[] = {
     kTimelineFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "only say what the restore would bring back"},
     {"replace", 0, FlagKind::kSwitch, "false",
-     "take the old cluster's place: keep its archive, and with its own CAs fence its members"},
+     "take the old cluster's place: keep its archive, and with its own CA fence its members"},
     {"read-only", 0, FlagKind::kSwitch, "false",
      "refuse the writes of applications until `keelctl settings reset read-only`"},
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
@@ -137,7 +137,7 @@ constexpr Flag kRestoreSourceFlags[] = {
 constexpr Flag kRestoreTargetFlags[] = {
     kCertValidityFlag,
     {"recovery-key", 0, FlagKind::kText, "",
-     "the file with the key that seals the CAs in the backup; with it, clients keep their trust"},
+     "the recovery file, which may have the backup's key too; with it, clients keep their trust"},
     {"data-dir", 0, FlagKind::kText, "",
      "only create this data directory, for a keeld that you start with your own flags"},
     {"initial-cluster", 0, FlagKind::kText, "", "with --data-dir: the flag that all members have"},

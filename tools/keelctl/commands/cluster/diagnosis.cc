@@ -50,7 +50,7 @@ std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
   if (!c.after.read_ms) {
     return "once more than half of the members run; until then, replace and remove no member";
   }
-  if (!c.after.HasOwnCas())
+  if (!c.after.HasOwnCa())
     return "by `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
   return "by the command of `keelctl token create`, with --replace " + ShellQuote(member.name());
 }
@@ -65,7 +65,7 @@ void CheckMember(const Case& c, const SurveyedMember& member) {
          .advice = "wait; a store of several gigabytes takes minutes"});
   }
   if (member.endpoint.empty()) {
-    const std::string how = c.after.HasOwnCas()
+    const std::string how = c.after.HasOwnCa()
                                 ? "repeat `keelctl cluster join` on its host"
                                 : "start it with --initial-cluster-state=existing and the "
                                   "--initial-cluster-token of the other members";
@@ -130,8 +130,8 @@ void CheckQuorum(const Case& c) {
              "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
              "recover from, and writes that only lost members had are gone. "
              "If no data directory is left, restore the archive or a snapshot. " +
-             std::string(c.after.HasOwnCas() ? "docs/guides/hosts.md"
-                                             : "docs/reference/recovery.md") +
+             std::string(c.after.HasOwnCa() ? "docs/guides/hosts.md"
+                                            : "docs/reference/recovery.md") +
              " has the steps"});
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
     c.Find({.name = "no-leader",

@@ -77,16 +77,16 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
   }
 }
 
-void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
-  if (member.metrics.ValueOr("keel_own_cas", 0) == 0) return;
+void CheckSealedCa(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
+  if (member.metrics.ValueOr("keel_own_ca", 0) == 0) return;
   const auto ca =
       calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
   if (!ca.ok() || ca->is_sealed()) return;
   findings->push_back({.severity = Finding::Severity::kWarning,
-                       .name = "cas-not-in-backups",
-                       .what = "new backups do not contain the CAs of member " + member.name(),
+                       .name = "ca-not-in-backups",
+                       .what = "new backups do not contain the CA of member " + member.name(),
                        .meaning = "clients may not trust a restored cluster",
-                       .advice = "give all members the same files in --ca-dir, and run `keelctl "
+                       .advice = "give all members the same CA in --ca-dir, and run `keelctl "
                                  "cluster init --recovery-key FILE` on one of them"});
 }
 
@@ -181,7 +181,7 @@ ExitCode RunDoctor(CommandContext& context) {
   for (const SurveyedMember& each : after->members) {
     CheckPastDamage(each, &findings);
     CheckCertificates(each, &findings);
-    CheckSealedCas(context.calls(), each, &findings);
+    CheckSealedCa(context.calls(), each, &findings);
   }
   DiagnoseMemberSetup(*after, &findings);
   CheckOverriddenFlags(*after, &findings);

@@ -159,9 +159,9 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
 
 }  // namespace
 
-bool Survey::HasOwnCas() const {
+bool Survey::HasOwnCa() const {
   return std::ranges::any_of(members, [](const SurveyedMember& each) {
-    return each.metrics.ValueOr("keel_own_cas", 0) != 0;
+    return each.metrics.ValueOr("keel_own_ca", 0) != 0;
   });
 }
 

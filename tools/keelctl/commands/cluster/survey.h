@@ -70,7 +70,7 @@ struct Survey {
   // Returns whether the linearizable read succeeded or more than half of the voters are up.
   [[nodiscard]] bool HasQuorum() const;
   // Hosts join such a cluster with `keelctl cluster join`.
-  [[nodiscard]] bool HasOwnCas() const;
+  [[nodiscard]] bool HasOwnCa() const;
   // Returns the newest cluster version that a member reports; 0 if none does.
   [[nodiscard]] uint32_t ClusterVersion() const;
 };

@@ -8,6 +8,7 @@
 #include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/io/url.h"
+#include "server/auth/password_hasher.h"
 #include "server/node/members/membership.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/methods.h"
@@ -126,16 +127,25 @@ Status ChoosePassword(CommandContext& context, const std::filesystem::path& file
                                               method::kUserList, pb::AuthUserListRequest()));
   KEEL_ASSIGN_OR_RETURN(user->password, ReadAppPassword(file, user->name));
   const bool exists = std::ranges::count(users.users(), user->name) > 0;
-  if (exists && !context.flags().Switch("new-password")) {
+  const FlagValues& flags = context.flags();
+  std::vector<std::string> valid;
+  if (exists && (!flags.Switch("new-password") || flags.Switch("keep-old"))) {
     const Status login = TryLogin(calls, *user);
-    if (login.message().find("authentication failed") == std::string::npos) return login;
-    return FailedPrecondition("the user " + user->name + " exists, and " + file.string() +
-                              " does not have its password: give the --dir that has it, or add "
-                              "--new-password, which locks out the programs with the old one");
+    if (login.message().find("authentication failed") != std::string::npos) {
+      return FailedPrecondition("the user " + user->name + " exists, and " + file.string() +
+                                " does not have its password: give the --dir that has it, or only "
+                                "--new-password, which locks out the programs with the old one");
+    }
+    KEEL_RETURN_IF_ERROR(login);
+    valid.push_back(user->password);
   }
   // The password of a deleted user may have been stolen, so it is never used again.
-  KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(kAppPasswordBytes));
-  user->password = keel::Hex(random);
+  if (!exists || flags.Switch("new-password")) {
+    KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(kAppPasswordBytes));
+    user->password = keel::Hex(random);
+    valid.insert(valid.begin(), user->password);
+  }
+  KEEL_ASSIGN_OR_RETURN(user->hash, auth::PasswordHasher::HashRandom(valid));
   return {};
 }
 
@@ -145,6 +155,9 @@ Status AddApp(CommandContext& context) {
     return InvalidArgument(
         "give the application one name other than root, of letters, digits, dots, hyphens and "
         "underscores");
+  const bool keeps_old = context.flags().Switch("keep-old");
+  if (keeps_old && (!context.flags().Switch("new-password") || context.flags().Switch("drop-old")))
+    return InvalidArgument("--keep-old needs --new-password, and --drop-old comes in a later run");
   KEEL_ASSIGN_OR_RETURN(const NewRole role, RoleOfApp(context.flags(), name));
   Calls& calls = context.calls();
   KEEL_ASSIGN_OR_RETURN(const auto auth, calls.Any<pb::AuthStatusResponse>(
@@ -162,24 +175,28 @@ Status AddApp(CommandContext& context) {
   KEEL_RETURN_IF_ERROR(ChoosePassword(context, file, &user));
   std::filesystem::create_directories(directory, error);
   if (error) return ErrnoStatus(error.value(), directory);
-  // The file comes first, so that an interruption cannot lose the password.
-  KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
+  // After an interruption, the file must have a password with which the command can be repeated.
+  if (!keeps_old) KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
   KEEL_RETURN_IF_ERROR(CreateRole(calls, role));
   KEEL_RETURN_IF_ERROR(CreateUser(calls, user));
-  if (context.flags().Switch("new-password")) {
+  if (context.flags().Switch("new-password") || context.flags().Switch("drop-old")) {
     pb::AuthUserChangePasswordRequest change;
     change.set_name(name);
-    change.set_password(user.password);
+    change.set_hashedpassword(EncodeBase64(user.hash));
     KEEL_RETURN_IF_ERROR(
         calls.Any<pb::AuthUserChangePasswordResponse>(method::kUserPassword, change).status());
   }
+  if (keeps_old) KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
   KEEL_RETURN_IF_ERROR(TryLogin(calls, user));
   PrintAdvice(context, "The user " + name + " has the role " + role.name + ". Copy " +
                            file.parent_path().string() +
                            " to the application's host,\ncorrect the path in keel.env if it "
                            "changes, and load the variables:\n\n"
                            "  set -a; . " +
-                           ShellQuote(file) + "; set +a\n");
+                           ShellQuote(file) + "; set +a\n" +
+                           (keeps_old ? "\nThe old password works too, until you repeat this with "
+                                        "--drop-old in place of the two flags.\n"
+                                      : ""));
   return {};
 }
 
@@ -243,6 +260,9 @@ constexpr Flag kAppAddFlags[] = {
     {"read-only", 0, FlagKind::kSwitch, "false", "the application may not change these keys"},
     {"dir", 0, FlagKind::kText, "", "the directory for its credentials; by default its name"},
     {"new-password", 0, FlagKind::kSwitch, "false", "replace the password of an existing user"},
+    {"keep-old", 0, FlagKind::kSwitch, "false",
+     "with --new-password: the one in --dir stays valid too"},
+    {"drop-old", 0, FlagKind::kSwitch, "false", "end the password that --keep-old has kept"},
 };
 constexpr std::string_view kAppAddDetails =
     "Makes a user with a random password, and the role app-NAME for the keys, locks and live "

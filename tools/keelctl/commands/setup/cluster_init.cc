@@ -15,7 +15,7 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/backup_source.h"
 #include "tools/keelctl/commands/setup/shared.h"
-#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/standby/copier.h"
 #include "tools/keelctl/text/file.h"
@@ -33,13 +33,14 @@ class ClusterInit {
 
   Status Run() {
     if (flags_.IsSet("recovery-key")) {
-      KEEL_ASSIGN_OR_RETURN(recovery_key_, ReadKeyFile(&files_, flags_.Text("recovery-key")));
+      KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(flags_.Text("recovery-key")));
     }
     KEEL_RETURN_IF_ERROR(host_->ChooseMember(nullptr));
     KEEL_RETURN_IF_ERROR(host_->HasData() ? CheckRepeat() : Found());
     KEEL_RETURN_IF_ERROR(host_->Start());
     KEEL_RETURN_IF_ERROR(EnableLogins());
-    KEEL_RETURN_IF_ERROR(SaveSealedCas());
+    // A read replica follows a replaced CA in this way.
+    KEEL_RETURN_IF_ERROR(host_->keys().IsReplica() ? host_->RenewCertificate() : SaveSealedCa());
     PrintAdvice(context_, host_->DescribeUse() + "\n");
     if (files_.Exists(key_path_).value_or(false)) {
       PrintAdvice(context_,
@@ -56,12 +57,12 @@ class ClusterInit {
     KEEL_ASSIGN_OR_RETURN(const auto list, host_->calls().Any<pb::MemberListResponse>(
                                                method::kMemberList, pb::MemberListRequest(),
                                                {.is_idempotent = true}));
-    const bool only_seals = has_had_data_ && recovery_key_.has_value() && backup_.empty();
+    const bool only_seals = has_had_data_ && recovery_.has_value() && backup_.empty();
     if (list.members_size() > 1 || only_seals) {
       PrintAdvice(context_, "To add a host: keelctl token create\n");
       return {};
     }
-    KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {}));
+    KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {.joins = 2}));
     if (flags_.IsSet("dir")) {
       PrintAdvice(
           context_,
@@ -72,7 +73,7 @@ class ClusterInit {
 
   [[nodiscard]] std::string DescribeBackup() const {
     return backup_ + (flags_.IsSet("to") ? " at " + flags_.Text("to") : "") +
-           (recovery_key_.has_value() ? " with its CAs" : "");
+           (recovery_.has_value() ? " with its CA" : "");
   }
 
   Status CheckRepeat() const {
@@ -118,6 +119,7 @@ class ClusterInit {
     if (files_.Exists(host_->data_dir() + "/restoring").value_or(false))
       restore::RemoveTree(&files_, host_->data_dir());
     KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
+    KEEL_ASSIGN_OR_RETURN(cluster_.keys.member, MakeMemberKey());
     cluster_.token = "keel-" + keel::Hex(random);
     cluster_.cert_validity_s =
         static_cast<int64_t>(flags_.DurationUs("cert-validity") / kUsPerSecond);
@@ -129,13 +131,13 @@ class ClusterInit {
                                           .initial_cluster = member.name + "=" + member.peer_url(),
                                           .token = cluster_.token};
     if (backup_.empty()) {
-      KEEL_ASSIGN_OR_RETURN(cluster_.cas, MakeCas());
+      KEEL_ASSIGN_OR_RETURN(cluster_.keys.ca, MakeCa());
       KEEL_RETURN_IF_ERROR(host_->Stage(cluster_));
       KEEL_RETURN_IF_ERROR(restore::CreateEmpty(options));
     } else {
       KEEL_ASSIGN_OR_RETURN(const std::string state, RestoreBackup(options));
       PrintAdvice(context_,
-                  "Restored " + state + ". " + about_cas_ +
+                  "Restored " + state + ". " + about_ca_ +
                       (flags_.Switch("replace")
                            ? "\nThe new cluster replaces the old one, and keeps its archive."
                            : "\nWithout --replace, this is a drill: the new cluster has no "
@@ -158,41 +160,52 @@ class ClusterInit {
                             interrupt::StopRequested));
     options.on_verified = [this](const OldCluster& old) { return StageRestored(old); };
     KEEL_RETURN_IF_ERROR(source_->Announce());
+    if (recovery_.has_value() && !flags_.IsSet("key-file"))
+      KEEL_RETURN_IF_ERROR(host_->UseArchiveKey(recovery_->archive_key));
     KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, source_->Restore(options));
     return outcome.DescribeState();
   }
 
   Status StageRestored(const OldCluster& old) {
-    api::SealedCas sealed;
-    (void)sealed.ParseFromString(old.sealed_cas);
-    const auto are_sealed = [&sealed](const api::Cas& cas) {
-      return Sha256Of(cas.SerializeAsString()) == sealed.fingerprint();
+    api::SealedCa sealed;
+    (void)sealed.ParseFromString(old.sealed_ca);
+    const auto is_sealed = [&sealed](const api::Ca& ca) {
+      return Sha256Of(ca.SerializeAsString()) == sealed.fingerprint();
     };
-    Result<api::Cas> cas = host_->ReadCas();
-    if (recovery_key_.has_value()) {
-      const bool has_others = cas.ok() && host_->is_set_up() && !are_sealed(*cas);
-      cas = UnsealCas(sealed, *recovery_key_);
-      if (cas.ok() && has_others) {
+    Result<api::Ca> ca = host_->keys().ReadCa();
+    const bool has_ca = ca.ok() && !ca->key().empty() && host_->is_set_up();
+    // Old members believe the new cluster if one of their keys has vouched for its first member.
+    Result<net::tls::KeyPair> sponsor = host_->keys().ReadMemberKey();
+    if (recovery_.has_value()) {
+      KEEL_ASSIGN_OR_RETURN(const auto contents, UnsealCa(old.sealed_ca, recovery_->recovery_key));
+      if (has_ca && !is_sealed(*ca)) {
         return FailedPrecondition(
-            "this host has other CAs than the backup. If you have replaced the CAs since, leave "
-            "out --recovery-key to keep the new ones. To get those of the backup, move " +
+            "this host has another CA than the backup. If you have replaced the CA since, leave "
+            "out --recovery-key to keep the new one. To get that of the backup, move " +
             host_->PathOf("ca") + " away first");
       }
-    } else if (!cas.ok() || !host_->is_set_up()) {
-      cas = MakeCas();
+      ca = contents.ca();
+      sponsor = net::tls::KeyPair{contents.signer().certificate(), contents.signer().key()};
+    } else if (!has_ca) {
+      ca = MakeCa();
     }
-    KEEL_ASSIGN_OR_RETURN(cluster_.cas, std::move(cas));
-    about_cas_ = are_sealed(cluster_.cas)
-                     ? "The cluster has the CAs of the backup, so its clients trust it. If you had "
-                       "replaced the CAs after that backup, replace them again."
-                     : "The CAs differ from those of the backup, so give its clients " +
-                           host_->PathOf("ca.pem") + ". It cannot fence old members.";
+    HostKeys::Contents& keys = cluster_.keys;
+    KEEL_ASSIGN_OR_RETURN(keys.ca, std::move(ca));
+    if (flags_.Switch("replace") && sponsor.ok()) {
+      KEEL_ASSIGN_OR_RETURN(keys.member.certificate,
+                            net::tls::Vouch(*sponsor, "founder", keys.member.key));
+    }
+    about_ca_ = is_sealed(keys.ca)
+                    ? "The cluster has the CA of the backup, so its clients trust it. If you had "
+                      "replaced the CA after that backup, replace it again."
+                    : "The CA differs from that of the backup, so give its clients " +
+                          host_->PathOf("ca.pem") + ". It cannot fence old members.";
     KEEL_RETURN_IF_ERROR(CheckStopped(old));
     cluster_.restored_from = DescribeBackup();
     return host_->Stage(cluster_);
   }
 
-  // Clients would accept both clusters if they had the same CA. A drill under new CAs is harmless.
+  // Clients would accept both clusters if they had the same CA. A drill under a new CA is harmless.
   Status CheckStopped(const OldCluster& old) const {
     std::vector<std::string> urls = host_->ReadFormerEndpoints();
     for (const auto& member : old.members) {
@@ -202,7 +215,7 @@ class ClusterInit {
       return FetchUnverifiedCa(context_, url).value_or(api::GetCaResponse()).ca();
     });
     const auto running = std::ranges::find_if(cas, [this](const std::string& ca) {
-      return ca == cluster_.cas.ca() || (!ca.empty() && flags_.Switch("replace"));
+      return ca == cluster_.keys.ca.certificate() || (!ca.empty() && flags_.Switch("replace"));
     });
     if (interrupt::StopRequested()) return Cancelled("interrupted");
     if (running == cas.end()) return {};
@@ -230,17 +243,34 @@ class ClusterInit {
 
   // Nobody must take it for the current key, but older backups may need it.
   Status SetOldKeyAside() {
-    const Result<std::string> old = ReadKeyFile(&files_, key_path_);
-    if (!old.ok() || *old == recovery_key_) return {};
+    const Result<RecoveryFile> old = RecoveryFile::Read(key_path_);
+    if (!old.ok() || old->recovery_key == recovery_->recovery_key) return {};
     const std::string aside = key_path_ + ".until-" + FormatTimestamp(clock_.WallMs());
     PrintAdvice(context_, "The key of older backups is now in " + aside + ".\n");
     return files_.Rename({.from = key_path_, .to = aside});
   }
 
+  // The file is then all that a restore needs besides the backup.
+  Status AddArchiveKey(const std::string& path) {
+    const std::string key_file = host_->FlagValue("archive-key-file");
+    if (key_file.empty()) return {};
+    KEEL_ASSIGN_OR_RETURN(const std::string key, ReadKeyFile(&files_, key_file));
+    if (recovery_->archive_key == key) return {};
+    // Older backups may still need another key.
+    if (recovery_->archive_key.empty() &&
+        RecoveryFile{recovery_->recovery_key, key}.Write(path).ok()) {
+      PrintAdvice(context_, path + " now also has the key of the backups.\n");
+    } else {
+      context_.terminal().Note("warning: put the key from " + key_file +
+                               " into the second line of " + path);
+    }
+    return {};
+  }
+
   // keeld never sees the recovery key.
-  Status SaveSealedCas() {
+  Status SaveSealedCa() {
     Calls& calls = host_->calls();
-    if (recovery_key_.has_value()) {
+    if (recovery_.has_value()) {
       PrintAdvice(context_,
                   "The recovery key of new backups is " + flags_.Text("recovery-key") + ".\n");
       KEEL_RETURN_IF_ERROR(SetOldKeyAside());
@@ -251,14 +281,16 @@ class ClusterInit {
       KEEL_ASSIGN_OR_RETURN(const bool has_key, files_.Exists(key_path_));
       if (!has_key) {
         KEEL_ASSIGN_OR_RETURN(const std::string key, RandomBytes(kKeyBytes));
-        KEEL_RETURN_IF_ERROR(WriteFile(key_path_, keel::Hex(key) + "\n"));
+        KEEL_RETURN_IF_ERROR(RecoveryFile{key}.Write(key_path_));
       }
-      KEEL_ASSIGN_OR_RETURN(recovery_key_, ReadKeyFile(&files_, key_path_));
+      KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(key_path_));
     }
-    KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host_->ReadCas());
-    api::SaveCasRequest request;
-    KEEL_ASSIGN_OR_RETURN(*request.mutable_sealed(), SealCas(cas, *recovery_key_));
-    return calls.Any<api::SaveCasResponse>(method::kSaveCas, request, {.is_idempotent = true})
+    KEEL_RETURN_IF_ERROR(
+        AddArchiveKey(flags_.IsSet("recovery-key") ? flags_.Text("recovery-key") : key_path_));
+    KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host_->keys().ReadCa());
+    api::SaveCaRequest request;
+    KEEL_ASSIGN_OR_RETURN(*request.mutable_sealed(), SealCa(ca, recovery_->recovery_key));
+    return calls.Any<api::SaveCaResponse>(method::kSaveCa, request, {.is_idempotent = true})
         .status();
   }
 
@@ -271,9 +303,9 @@ class ClusterInit {
   const std::string key_path_ = host_->PathOf("recovery.key");
   PosixFileSystem files_;
   const net::SystemClock clock_;
-  std::optional<std::string> recovery_key_;
+  std::optional<RecoveryFile> recovery_;
   Host::Cluster cluster_;
-  std::string about_cas_;
+  std::string about_ca_;
 };
 
 Status InitCluster(CommandContext& context) {
@@ -287,11 +319,11 @@ ExitCode RunClusterInit(CommandContext& context) { return RunSetupCommand(contex
 constexpr Flag kCaFlags[] = {
     kCertValidityFlag,
     {"recovery-key", 0, FlagKind::kText, "",
-     "a file with the key that seals the CAs in backups; by default a new key is made"},
+     "a file with the key that seals the CA in backups; by default a new key is made"},
 };
 const std::vector<Flag> kClusterInitFlags = JoinFlags({kHostFlags, kCaFlags});
 constexpr std::string_view kClusterInitDetails =
-    "Makes the CAs, installs and starts the service, switches on logins, writes your profile, and\n"
+    "Makes the CA, installs and starts the service, switches on logins, writes your profile, and\n"
     "prints the command for the other hosts, unless one has joined. You can repeat it: it starts\n"
     "the member, finishes what is missing, and never replaces data. Flags after -- go to keeld.\n"
     "\n"

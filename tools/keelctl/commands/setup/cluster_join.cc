@@ -1,6 +1,9 @@
 // cluster join: makes this host a member of a running cluster (docs/design/cluster_setup.md).
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
+#include <iostream>
 
 #include "base/fs/read_file.h"
 #include "server/backup/restore/restore.h"
@@ -8,7 +11,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
-#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/file.h"
 
@@ -20,26 +23,31 @@ constexpr std::chrono::seconds kJoinRetryTime(15);
 constexpr std::chrono::milliseconds kJoinRetryInterval(200);
 
 Result<JoinToken> ReadJoinToken(const FlagValues& flags) {
-  if (flags.IsSet("token") == flags.IsSet("token-file"))
-    return InvalidArgument(
-        "give either --token or --token-file; `keelctl token create` makes a token");
+  if (flags.IsSet("token") && flags.IsSet("token-file"))
+    return InvalidArgument("give either --token or --token-file");
   if (flags.IsSet("token")) return JoinToken::Parse(flags.Text("token"));
-  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(flags.Text("token-file")));
+  std::string text;
+  if (flags.IsSet("token-file")) {
+    KEEL_ASSIGN_OR_RETURN(text, ReadFile(flags.Text("token-file")));
+  } else if (isatty(STDIN_FILENO) != 0 || !std::getline(std::cin, text)) {
+    return InvalidArgument(
+        "give a token on standard input, or --token-file; `keelctl token create` makes one");
+  }
   return JoinToken::Parse(text);
 }
 
 // The member has joined before, so it needs neither a valid secret nor a cluster that answers.
 Status CheckSameCluster(const CommandContext& context, const Host& host, const std::string& url,
                         const JoinToken& token) {
-  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host.ReadCas());
+  KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host.keys().ReadCa());
   const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
   const uint64_t own_id = restore::ReadClusterId(host.data_dir());
-  // A restored cluster has the old CAs but a new id, and a cluster with new CAs keeps its id.
+  // A restored cluster has the old CA but a new id, and a cluster with a new CA keeps its id.
   const bool knows_ids = there.ok() && own_id != 0;
-  if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(cas.ca())) return {};
+  if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(ca.certificate())) return {};
   if (!there.ok()) {
     return FailedPrecondition(url +
-                              " does not answer, and the token is not for this host's CAs: to "
+                              " does not answer, and the token is not for this host's CA: to "
                               "start the member that this host has, use `keelctl cluster init`");
   }
   return FailedPrecondition(
@@ -67,13 +75,24 @@ Result<std::string> FetchCa(const CommandContext& context, const Host& host, con
   return host.PathOf("ca.pem");
 }
 
+// The key stays until the member has data, so that a repeated command counts as the same join.
+Result<net::tls::KeyPair> OpenJoinKey(const std::string& path) {
+  if (const Result<std::string> key = ReadFile(path); key.ok())
+    return net::tls::IssueCertificate({.common_name = "joiner", .key = *key});
+  KEEL_ASSIGN_OR_RETURN(const net::tls::KeyPair pair, MakeMemberKey());
+  KEEL_RETURN_IF_ERROR(WriteFile(path, pair.key));
+  return pair;
+}
+
 Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host& host,
-                                      const std::string& url, const JoinToken& token) {
+                                      const std::string& url, const JoinToken& token,
+                                      const std::string& public_key) {
   KEEL_ASSIGN_OR_RETURN(const std::string ca_file, FetchCa(context, host, url, token));
   // Every member's certificate has this name, and no client's has. So any way to a member will do.
   Calls calls(OptionsAt(context, url, {.trusted_ca_file = ca_file, .server_name = "localhost"}));
   api::JoinRequest request;
   request.set_secret(token.secret);
+  request.set_public_key(public_key);
   request.set_name(host.member().name);
   request.add_peerurls(host.member().peer_url());
   request.set_replaces(context.flags().Text("replace"));
@@ -102,8 +121,11 @@ Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host&
   }
 }
 
-Host::Cluster ClusterOf(const api::JoinResponse& joined) {
-  Host::Cluster cluster{.cas = joined.cas(),
+Host::Cluster ClusterOf(const api::JoinResponse& joined, const std::string& key) {
+  Host::Cluster cluster{.keys = {.ca = joined.ca(),
+                                 .member = {joined.vouchers(), key},
+                                 .first_members = joined.config(),
+                                 .replica_certificate = joined.certificate()},
                         .token = joined.cluster_token(),
                         .cert_validity_s = joined.cert_validity_s()};
   for (const pb::Member& member : joined.members()) {
@@ -151,25 +173,31 @@ Status JoinCluster(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const JoinToken token, ReadJoinToken(context.flags()));
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
   KEEL_RETURN_IF_ERROR(host->ChooseMember(&address));
+  const std::string key_path = host->PathOf("join.key");
   if (host->HasData()) {
     KEEL_RETURN_IF_ERROR(CheckSameCluster(context, *host, url, token));
   } else {
-    KEEL_ASSIGN_OR_RETURN(const api::JoinResponse joined, RequestJoin(context, *host, url, token));
+    KEEL_ASSIGN_OR_RETURN(const net::tls::KeyPair own, OpenJoinKey(key_path));
+    KEEL_ASSIGN_OR_RETURN(const api::JoinResponse joined,
+                          RequestJoin(context, *host, url, token, own.certificate));
     context.terminal().Note("the cluster has added " + host->member().name + " at " +
                             host->member().peer_url());
-    KEEL_RETURN_IF_ERROR(host->Stage(ClusterOf(joined)));
+    KEEL_RETURN_IF_ERROR(host->Stage(ClusterOf(joined, own.key)));
     KEEL_RETURN_IF_ERROR(host->Commit());
   }
-  KEEL_RETURN_IF_ERROR(host->Start());
+  const Status started = host->Start();
+  if (host->HasData()) unlink(key_path.c_str());
+  KEEL_RETURN_IF_ERROR(started);
   return ReportRole(context, *host);
 }
 
 ExitCode RunClusterJoin(CommandContext& context) { return RunSetupCommand(context, JoinCluster); }
 
 constexpr Flag kJoinFlags[] = {
-    {"token", 0, FlagKind::kText, "", "the join token"},
+    {"token", 0, FlagKind::kText, "",
+     "the join token, which other users of this host can then see"},
     {"token-file", 0, FlagKind::kText, "",
-     "a file with the join token, which other users then cannot see"},
+     "a file with the join token; by default standard input has it"},
     {"replace", 0, FlagKind::kText, "", "the name of a member whose disk or host is lost"},
     {"read-replica", 0, FlagKind::kSwitch, "false", "serve clients, but never vote"},
 };
@@ -182,7 +210,7 @@ constexpr std::string_view kClusterJoinDetails =
 
 const Registration kClusterJoinCommand(heading::kSetup, 20,
                                        {{"cluster join",
-                                         "<address of a member> [options] [-- flags of keeld]",
+                                         "<address of a voter> [options] [-- flags of keeld]",
                                          "Makes this host a member of a cluster", RunClusterJoin,
                                          kClusterJoinDetails, kClusterJoinFlags}});
 

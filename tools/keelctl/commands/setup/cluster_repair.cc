@@ -68,6 +68,15 @@ Status ForceNewCluster(Host* host) {
 
 Status Recover(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, OpenMember(context));
+  if (host->keys().IsReplica()) {
+    return FailedPrecondition(
+        "a read replica lacks the key of the CA, so no host could join it. Stop keeld, run "
+        "`keelctl "
+        "snapshot save FILE --data-dir " +
+        host->data_dir() +
+        "`, move that directory away, and run `keelctl restore FILE --replace` with "
+        "--recovery-key");
+  }
   KEEL_RETURN_IF_ERROR(ForceNewCluster(host.get()));
   KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse state, ReadStandby(host->calls()));
   if (state.fence() != api::FENCE_NONE) {
@@ -81,7 +90,7 @@ Status Recover(CommandContext& context) {
                   "received.\nOld members that reach it stop serving. Switch off those that "
                   "cannot. On an old host,\nstop keeld and move its data directory away before it "
                   "joins.\n\n");
-  return PrintInvitation(context, host->calls(), {.url = host->member().client_url()});
+  return PrintInvitation(context, host->calls(), {.joins = 2, .url = host->member().client_url()});
 }
 
 ExitCode RunClusterRecover(CommandContext& context) {
@@ -102,9 +111,11 @@ ExitCode RunClusterRecover(CommandContext& context) {
 // With a majority of other members, only the host that has moved needs the command.
 Status TellOthers(const CommandContext& context, const Host& host,
                   std::vector<std::string> endpoints, size_t moves) {
-  CallsOptions options = OptionsAt(context, "", host.RootTls("localhost"));
+  CallsOptions options = OptionsAt(context, "", host.keys().RootTls());
   options.endpoints = std::move(endpoints);
-  if (options.endpoints.size() <= 2 * moves) return Unavailable("too many members have moved");
+  const size_t moved_voters = moves - (host.keys().IsReplica() ? 1 : 0);
+  if (options.endpoints.size() <= std::max<size_t>(1, 2 * moved_voters))
+    return Unavailable("too many members have moved");
   options.endpoints.erase(options.endpoints.begin());
   Calls calls(options);
   KEEL_ASSIGN_OR_RETURN(const auto list, ListMembers(calls, /*is_current=*/true));
@@ -135,6 +146,11 @@ Status Move(CommandContext& context) {
   KEEL_RETURN_IF_ERROR(host->Stop());
   const bool is_known = has_moved && TellOthers(context, *host, endpoints, moves.size()).ok();
   KEEL_RETURN_IF_ERROR(host->Start(is_known ? Host::Until::kItServes : Host::Until::kItAnswers));
+  if (has_moved && host->keys().IsReplica()) {
+    KEEL_RETURN_IF_ERROR(host->RenewCertificate().WithContext(
+        "this read replica needs a certificate for its new address, so repeat the command when the "
+        "voters serve"));
+  }
   // A read replica answers only once it has reached the others.
   const auto list = ListMembers(host->calls(), /*is_current=*/false);
   for (const auto& [name, address] : moves) {
@@ -157,7 +173,7 @@ constexpr Flag kClusterRecoverFlags[] = {
     kHostDirFlag, kHostTimeoutFlag, {"yes", 'y', FlagKind::kSwitch, "false", "do not ask"}};
 constexpr Flag kClusterMoveFlags[] = {kHostDirFlag, kHostTimeoutFlag, kHostListenFlag};
 constexpr std::string_view kClusterRecoverDetails =
-    "Run it on the host that `keelctl survivor` names. The member keeps its data, leases, CAs and\n"
+    "Run it on the host that `keelctl survivor` names. The member keeps its data, leases, CA and\n"
     "archive, and becomes the only one of a new cluster. It refuses if a majority still answers.\n"
     "Old members that return and reach the new cluster are fenced: they keep their data, but\n"
     "refuse writes.\n";

@@ -1,10 +1,12 @@
 #include "tools/keelctl/commands/setup/shared.h"
 
+#include <algorithm>
+
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/output/json.h"
-#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/shell_command.h"
 
@@ -13,6 +15,7 @@ namespace keel::ctl {
 Status PrintInvitation(const CommandContext& context, Calls& calls, const Invitation& invitation) {
   api::CreateTokenRequest request;
   request.set_for_ms(invitation.ttl_us / 1000);
+  request.set_joins(static_cast<uint32_t>(std::clamp<int64_t>(invitation.joins, 0, UINT32_MAX)));
   KEEL_ASSIGN_OR_RETURN(
       const auto created,
       calls.Any<api::CreateTokenResponse>(method::kCreateToken, request, {.is_idempotent = true}));
@@ -20,9 +23,11 @@ Status PrintInvitation(const CommandContext& context, Calls& calls, const Invita
                         calls.Any<pb::MemberListResponse>(
                             method::kMemberList, pb::MemberListRequest(), {.is_idempotent = true}));
   std::string url = calls.options().endpoints.front();
+  // Only a voter can admit a host. The one that has answered surely runs.
   for (const pb::Member& member : list.members()) {
-    const bool has_answered = member.id() == list.header().member_id();
-    if (has_answered && !member.clienturls().empty()) url = member.clienturls(0);
+    if (member.islearner() || member.clienturls().empty()) continue;
+    url = member.clienturls(0);
+    if (member.id() == list.header().member_id()) break;
   }
   if (!invitation.url.empty()) url = invitation.url;
   const std::string token = JoinToken::Of(created).ToString();
@@ -32,15 +37,20 @@ Status PrintInvitation(const CommandContext& context, Calls& calls, const Invita
   std::string command = "keelctl cluster join " + ShellQuote(url);
   if (invitation.token_file.empty()) {
     json.Text("token", token);
-    command += " --token " + ShellQuote(token);
+    // The shell runs echo itself, so the token shows in no list of processes.
+    command = "echo " + ShellQuote(token) + " | " + command;
   } else {
     KEEL_RETURN_IF_ERROR(WriteFile(invitation.token_file, token + "\n"));
     command += " --token-file " + ShellQuote(invitation.token_file);
   }
   context.Out(context.settings().style.format == Format::kJson
                   ? json.End() + "\n"
-                  : "Run this on each new host before " + expiry + " (token " +
-                        created.token().id() + "):\n\n  " + command + "\n\n");
+                  : "Run this on " +
+                        (invitation.joins == 1
+                             ? "one new host"
+                             : "up to " + std::to_string(invitation.joins) + " new hosts") +
+                        " before " + expiry + " (token " + created.token().id() + "):\n\n  " +
+                        command + "\n\n");
   return {};
 }
 

@@ -10,6 +10,7 @@ namespace keel::ctl {
 
 struct Invitation {
   uint64_t ttl_us = 3'600'000'000;
+  int64_t joins = 1;
   std::string token_file = {};  // empty: print the token
   std::string url = {};         // empty: that of the member which answers
 };

@@ -7,7 +7,7 @@
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
-#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/ca.h"
 
 namespace keel::ctl {
 namespace {
@@ -17,6 +17,7 @@ constexpr size_t kTokenIdDigits = 8;
 Status CreateToken(CommandContext& context) {
   return PrintInvitation(context, context.calls(),
                          {.ttl_us = context.flags().DurationUs("ttl"),
+                          .joins = context.flags().Integer("joins"),
                           .token_file = context.flags().Text("token-file")});
 }
 
@@ -45,12 +46,16 @@ ExitCode RunTokenList(CommandContext& context) {
   const auto list = context.calls().Any<api::ListTokensResponse>(
       method::kListTokens, api::ListTokensRequest(), {.is_idempotent = true});
   if (!list.ok()) return context.Fail(list.status());
-  Table table{.heading = {"ID", "EXPIRES"}};
+  Table table{.heading = {"ID", "EXPIRES", "JOINS LEFT"}};
   JsonArray json;
   for (const api::JoinToken& token : list->tokens()) {
     const std::string expiry = FormatTimestamp(token.expires_at_ms());
-    table.rows.push_back({token.id(), expiry});
-    json.Add(JsonObject().Text("id", token.id()).Text("expires", expiry).End());
+    table.rows.push_back({token.id(), expiry, std::to_string(token.joins_left())});
+    json.Add(JsonObject()
+                 .Text("id", token.id())
+                 .Text("expires", expiry)
+                 .Unsigned("joinsLeft", token.joins_left())
+                 .End());
   }
   return context.Print(Show(context.style(), {.simple = [&] { return table.DrawPlain(); },
                                               .json = [&] { return json.End() + "\n"; },
@@ -59,11 +64,12 @@ ExitCode RunTokenList(CommandContext& context) {
 
 constexpr Flag kTokenCreateFlags[] = {
     {"ttl", 0, FlagKind::kDuration, "1h", "how long the token is valid, at most a year"},
+    {"joins", 0, FlagKind::kInteger, "1", "how many hosts can join with it, at most 100"},
     {"token-file", 0, FlagKind::kText, "", "write the token to this file instead of printing it"},
 };
 constexpr std::string_view kTokenCreateDetails =
-    "Any number of hosts can join with a token. A member has access to everything, so keep the\n"
-    "token as secret as the password of root.\n";
+    "A member has access to everything, so keep the token as secret as the password of root. It\n"
+    "also ends when a member is removed, unless a join with this token has replaced that one.\n";
 
 const Registration kTokenCommands(
     heading::kSetup, 30,

@@ -55,6 +55,13 @@ Status CheckReleasePrefix(std::string_view prefix) {
   return InvalidArgument("the prefix of a release may have at most 512 bytes");
 }
 
+Status CheckApartFromTable(std::string_view prefix, const std::string& table) {
+  if (!(table + '/').starts_with(prefix) && !prefix.starts_with(table + '/')) return {};
+  return FailedPrecondition(
+      "the prefix " + QuoteValue(prefix) + " has rows of the table " + table +
+      ", and these are no config: give the config a prefix of its own, such as config/shop/");
+}
+
 Status AddLabels(std::string_view text, Labels* labels) {
   for (const std::string& label : SplitList(text)) {
     const size_t equals = label.find('=');

@@ -32,6 +32,9 @@ inline constexpr size_t kVersionDigits = 12;
 // The same for a release, which takes a compare for each prefix around its own.
 [[nodiscard]] Status CheckReleasePrefix(std::string_view prefix);
 
+// Refuses a config that would share keys with the rows of this table.
+[[nodiscard]] Status CheckApartFromTable(std::string_view prefix, const std::string& table);
+
 // Adds labels that are written as "zone=a,tier=web". Returns INVALID_ARGUMENT for any other text.
 [[nodiscard]] Status AddLabels(std::string_view text, Labels* labels);
 

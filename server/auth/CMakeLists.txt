@@ -2,4 +2,4 @@
 find_package(OpenSSL REQUIRED)
 find_package(Protobuf REQUIRED)
 find_library(KEEL_CRYPT crypt REQUIRED)
-keel_library(auth DEPS base kv net LINKS OpenSSL::Crypto protobuf::libprotobuf ${KEEL_CRYPT} MUTANTS)
+keel_library(auth DEPS base base_crypto kv net LINKS OpenSSL::Crypto protobuf::libprotobuf ${KEEL_CRYPT} MUTANTS)

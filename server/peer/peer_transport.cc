@@ -22,6 +22,8 @@ constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 struct PeerTransport::Peer {
   NodeId id;
   bool is_member = false;  // false: accepted although this member does not know it yet
+  // A member that proves who it is may also say where it is, because it may have moved.
+  std::vector<std::string> greeted_urls;
   std::unique_ptr<PeerLink> urgent;
   std::unique_ptr<PeerLink> bulk;
   PeerCounts counts;
@@ -204,7 +206,10 @@ PeerLink::Environment PeerTransport::EnvironmentFor(Peer* peer, node::Traffic tr
           }};
 }
 
-void PeerTransport::SetAddresses(Peer* peer, const std::vector<std::string>& urls) {
+void PeerTransport::SetAddresses(Peer* peer, std::vector<std::string> urls) {
+  for (const std::string& url : peer->greeted_urls) {
+    if (std::ranges::count(urls, url) == 0) urls.push_back(url);
+  }
   std::vector<net::Address> addresses = AddressesOf(peer->id, urls);
   peer->urgent->SetAddresses(addresses);
   peer->bulk->SetAddresses(std::move(addresses));
@@ -400,7 +405,9 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   strangers_.Remove(number);
   ReplaceConnectionOf(hello, number);
   Peer* const peer = AddPeer(hello.from);
-  if (!peer->is_member) SetAddresses(peer, hello.peer_urls);
+  if (!options_.tls.own.hash.empty()) peer->greeted_urls = hello.peer_urls;
+  const node::MemberInfo* const listed = handshake_checker_.Find(hello.from);
+  SetAddresses(peer, listed == nullptr ? hello.peer_urls : listed->peer_urls);
   peer->is_reported_dead = false;
   peer->urgent->OnPeerGreeted(hello.boot);
   peer->bulk->OnPeerGreeted(hello.boot);

@@ -131,7 +131,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   [[nodiscard]] size_t CountConnectionsFrom(NodeId peer) const;
   [[nodiscard]] net::Dialer::Environment DialingEnvironment();
   Peer* AddPeer(NodeId id);
-  void SetAddresses(Peer* peer, const std::vector<std::string>& urls);
+  void SetAddresses(Peer* peer, std::vector<std::string> urls);
   [[nodiscard]] Hello HelloTo(NodeId peer, node::Traffic traffic) const;
 
   void NoteLost(Peer* peer);

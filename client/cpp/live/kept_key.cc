@@ -1,5 +1,6 @@
 #include "client/cpp/live/kept_key.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace keel {
@@ -7,6 +8,7 @@ namespace keel {
 namespace {
 
 constexpr Milliseconds kKeptKeyTimeout{3'000};
+constexpr Milliseconds kHealthInterval{3'400};
 constexpr Milliseconds kFinalRevokeTimeout{2'000};
 // The pause after a failure that the cluster has answered, such as a missing permission.
 constexpr Milliseconds kPauseAfterRefusal{2'000};
@@ -37,22 +39,32 @@ void KeptKey::Set(std::string value) {
 void KeptKey::Run() {
   Waiter& waiter = worker_.waiter();
   while (!waiter.is_stopped()) {
+    if (options_.is_healthy && !options_.is_healthy()) {
+      Withdraw();
+      worker_.FinishStart({});
+      waiter.Pause(kHealthInterval);
+      continue;
+    }
     Status status = RefreshLease();
     if (status.ok()) status = PutIfNeeded();
     is_stored_ = status.ok();
     if (status.ok()) {
       worker_.FinishStart({});
-      waiter.WaitUntil(renewal_due_);
+      waiter.WaitUntil(std::min(renewal_due_, Waiter::Clock::now() + kHealthInterval));
     } else if (!waiter.is_stopped()) {
       OnFailure(status);
     }
   }
+  Withdraw();
+}
+
+void KeptKey::Withdraw() {
   is_stored_ = false;
   watcher_.reset();
   if (lease_.IsNone()) return;
   const Leases leases(client_->WithTimeout(kFinalRevokeTimeout));
-  (void)Waiter().Call<RevokeResult>(leases, &Leases::StartRevoke, RevokeRequest{lease_},
-                                    kFinalRevokeTimeout);
+  (void)Waiter().Call<RevokeResult>(leases, &Leases::StartRevoke,
+                                    RevokeRequest{std::exchange(lease_, {})}, kFinalRevokeTimeout);
 }
 
 Status KeptKey::RefreshLease() {

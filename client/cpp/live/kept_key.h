@@ -30,6 +30,8 @@ class KeptKey {
     std::string description;
     // Whether the owner calls AwaitStart, which then returns an early failure instead of a warning.
     bool is_awaited = false;
+    // The key exists only while this returns true. May be empty.
+    std::function<bool()> is_healthy = {};
   };
 
   KeptKey(const Client* client, Options options);
@@ -48,6 +50,7 @@ class KeptKey {
 
  private:
   void Run();
+  void Withdraw();
   [[nodiscard]] Status RefreshLease();
   [[nodiscard]] Status PutIfNeeded();
   void OnFailure(const Status& status);

@@ -68,7 +68,7 @@ class ConfigFollower::State {
     Result<bool> is_read = Load();
     worker_.FinishStart(is_read.status());
     while (is_read.ok() && !waiter.is_stopped()) {
-      releases_.Report(current()->version, rejected());
+      releases_.Report(current()->version, rejected(), options_.is_healthy);
       if (*is_read) (void)snapshot_->WaitForChange(Waiter::Clock::now() + kRereadInterval);
       if (!*is_read || snapshot_->has_lost_watch()) waiter.Pause(kPauseAfterFailure);
       // The pause spreads the reads of many instances, and merges changes that come in a burst.

@@ -69,7 +69,8 @@ Result<Registration> Registration::Register(const Client& client, const std::str
                                 .value = instance.Encode(),
                                 .ttl = options.ttl,
                                 .description = "the registration " + key,
-                                .is_awaited = true});
+                                .is_awaited = true,
+                                .is_healthy = options.is_healthy});
   KEEL_RETURN_IF_ERROR(kept->AwaitStart());
   return Registration(std::move(kept));
 }

@@ -126,7 +126,8 @@ Status ReleaseClient::NoKeys() const {
                          ": check the prefix, or write the config with keelctl apply");
 }
 
-void ReleaseClient::Report(const std::string& version, const std::optional<Rejection>& rejected) {
+void ReleaseClient::Report(const std::string& version, const std::optional<Rejection>& rejected,
+                           const std::function<bool()>& is_healthy) {
   const releases::InstanceReport report{
       .prefix = prefix_, .instance = instance_, .version = version, .rejected = rejected};
   if (report_.has_value()) return report_->Set(report.Encode());
@@ -135,7 +136,8 @@ void ReleaseClient::Report(const std::string& version, const std::optional<Rejec
       KeptKey::Options{
           .key = [prefix = prefix_](LeaseId id) { return releases::ReportKey(prefix, id.value()); },
           .value = report.Encode(),
-          .description = "this instance's report under " + releases::ReportsPrefix(prefix_)});
+          .description = "this instance's report under " + releases::ReportsPrefix(prefix_),
+          .is_healthy = is_healthy});
 }
 
 }  // namespace keel

@@ -62,7 +62,8 @@ class ReleaseClient {
   [[nodiscard]] Status NoKeys() const;
 
   // Returns at once; the report is written in the background.
-  void Report(const std::string& version, const std::optional<Rejection>& rejected);
+  void Report(const std::string& version, const std::optional<Rejection>& rejected,
+              const std::function<bool()>& is_healthy = {});
   void DeleteReport() { report_.reset(); }
 
  private:

@@ -44,6 +44,9 @@ type Options[T any] struct {
 	// OnChange is called for each later version, once that is current. The calls come one at a time
 	// and in order, on a goroutine of the config. They may skip versions.
 	OnChange func(Snapshot[T])
+	// IsHealthy is called every few seconds. The instance reports its version only while it returns
+	// true, so a release stops at a candidate that makes it ill.
+	IsHealthy func() bool
 
 	// Instance names this instance, and decides whether a release at some percent chooses it. The
 	// default is KEEL_INSTANCE, or else the host name.
@@ -105,7 +108,7 @@ type Config[T any] struct {
 // or a missing permission for the prefix, always fails it. No later error ends the config.
 func Load[T any](ctx context.Context, client *keel.Client, prefix string, options Options[T]) (*Config[T], error) {
 	if !strings.HasSuffix(prefix, "/") || !utf8.ValidString(prefix) {
-		return nil, invalidf("the prefix of the config is %q: want UTF-8 that ends in a slash, such as \"shop/\"", prefix)
+		return nil, invalidf("the prefix of the config is %q: want UTF-8 that ends in a slash, such as \"config/shop/\"", prefix)
 	}
 	// A config that contains its own reports would change with each of them.
 	if strings.HasPrefix(prefix, "__keel/") {
@@ -129,8 +132,9 @@ func Load[T any](ctx context.Context, client *keel.Client, prefix string, option
 		return nil, err
 	}
 	c.report = leased.Keep(client, leased.Settings{
-		Name:    self.reportKey,
-		Warning: "keel: cannot report which version of the config " + prefix + " this instance runs",
+		Name:      self.reportKey,
+		Warning:   "keel: cannot report which version of the config " + prefix + " this instance runs",
+		IsHealthy: options.IsHealthy,
 	}, c.reportText())
 	go follow.Repeat(c.ctx, "keel: cannot read the config "+prefix+", so the current version stays", c.follow)
 	return c, nil

@@ -13,13 +13,25 @@ import (
 )
 
 // A RegisterOption changes a registration.
-type RegisterOption func(*Instance)
+type RegisterOption func(*registering)
+
+type registering struct {
+	Instance
+	isHealthy func() bool
+}
+
+// WhileHealthy lists the instance only while check returns true. It is called every few seconds.
+func WhileHealthy(check func() bool) RegisterOption {
+	return func(i *registering) { i.isHealthy = check }
+}
 
 // Weight sets the instance's share of the picks, from 0 to [WeightMax]. The default is 1.
-func Weight(weight int) RegisterOption { return func(i *Instance) { i.Weight = weight } }
+func Weight(weight int) RegisterOption { return func(i *registering) { i.Weight = weight } }
 
 // Labels describes the instance to its callers, such as by its zone.
-func Labels(labels map[string]string) RegisterOption { return func(i *Instance) { i.Labels = labels } }
+func Labels(labels map[string]string) RegisterOption {
+	return func(i *registering) { i.Labels = labels }
+}
 
 // A Registration keeps an instance in the list of its service. It is safe for concurrent use.
 type Registration struct{ key *leased.Key }
@@ -35,7 +47,7 @@ func Register(ctx context.Context, client *keel.Client, name, address string, op
 	if err != nil {
 		return nil, err
 	}
-	instance := Instance{Address: address, Weight: 1}
+	instance := registering{Instance: Instance{Address: address, Weight: 1}}
 	for _, option := range options {
 		option(&instance)
 	}
@@ -51,6 +63,7 @@ func Register(ctx context.Context, client *keel.Client, name, address string, op
 	key := leased.Keep(client, leased.Settings{
 		Name:      func(keel.LeaseID) string { return prefix + address },
 		IsWatched: true,
+		IsHealthy: instance.isHealthy,
 		Warning:   "keel: cannot register " + address + " for the service " + name,
 	}, string(value))
 	if isOutageKnown && ctx.Err() == nil {

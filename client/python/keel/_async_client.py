@@ -321,6 +321,7 @@ class AsyncClient(AsyncTableCalls):
         labels: Mapping[str, str] | None = None,
         cache_directory: Path | None = None,
         allow_empty: bool = False,
+        is_healthy: Callable[[], object] | None = None,
     ) -> Pending[AsyncLiveConfig[T]]:
         """Loads the keys under a prefix as one object, and keeps it up to date.
 
@@ -343,6 +344,7 @@ class AsyncClient(AsyncTableCalls):
             labels: The labels by which releases choose; by default KEEL_LABELS.
             cache_directory: The place for a copy on the disk; by default KEEL_CACHE_DIRECTORY.
             allow_empty: Whether to accept a prefix without keys.
+            is_healthy: Called every few seconds. The instance reports only while it returns true.
         """
 
         async def begin() -> AsyncLiveConfig[T]:
@@ -356,23 +358,31 @@ class AsyncClient(AsyncTableCalls):
                 labels,
                 cache_directory,
                 allow_empty,
+                is_healthy,
             )
             return AsyncLiveConfig(await job.start())
 
         return Pending(begin())
 
     def register(
-        self, name: str, address: str, *, weight: int = 1, labels: Mapping[str, str] | None = None
+        self,
+        name: str,
+        address: str,
+        *,
+        weight: int = 1,
+        labels: Mapping[str, str] | None = None,
+        is_healthy: Callable[[], object] | None = None,
     ) -> Pending[AsyncRegistration]:
         """Lists an address, such as "10.0.0.7:8080", as an instance of a service.
 
         The instance disappears about ten seconds after this process dies, and comes back by itself
         after an outage. If the cluster is unavailable now, this returns after three seconds and
-        goes on in the background. The weight is from 0 to 10,000.
+        goes on in the background. The weight is from 0 to 10,000. The instance is listed only while
+        `is_healthy` returns true, which is called every few seconds.
         """
 
         async def begin() -> AsyncRegistration:
-            job = RegistrationJob(self._store, name, address, weight, labels)
+            job = RegistrationJob(self._store, name, address, weight, labels, is_healthy)
             return AsyncRegistration(await job.start())
 
         return Pending(begin())

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "kv/read/table_report.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -26,6 +27,14 @@ std::optional<Record> ParseRecord(std::string_view value) {
 }
 
 }  // namespace
+
+Status CheckNoTableIn(const kv::ReadView& view, std::string_view prefix) {
+  const auto tables = kv::ReadTables(view);
+  if (!tables.ok()) return ReadFailure(tables.status());
+  for (const kv::Table& table : *tables)
+    KEEL_RETURN_IF_ERROR(releases::CheckApartFromTable(prefix, table.name));
+  return {};
+}
 
 std::vector<kv::KeyRange> ListOverlappingReleases(const std::string& prefix) {
   std::vector<kv::KeyRange> ranges;
@@ -133,6 +142,8 @@ Result<size_t> ConfigReader::Step() {
       return size_t{0};
     }
     KEEL_RETURN_IF_ERROR(StatusOf(refused));
+    if (range.request.keys.begin == state_.prefix)
+      KEEL_RETURN_IF_ERROR(CheckNoTableIn(view_, state_.prefix));
     reader_.emplace(view_, range.request, 0);
   }
   const auto step = reader_->Next();

@@ -49,6 +49,8 @@ struct ConfigState {
   std::optional<api::ReleaseAdoption> adoption;
 };
 
+// Refuses a prefix that has rows of a table. It may block.
+Status CheckNoTableIn(const kv::ReadView& view, std::string_view prefix);
 // Returns the keys of all releases that would share keys with one of this prefix.
 [[nodiscard]] std::vector<kv::KeyRange> ListOverlappingReleases(const std::string& prefix);
 

@@ -9,8 +9,8 @@
 #include "kv/auth/authorise.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
-#include "server/api/limits/report_limit.h"
 #include "server/api/limits/write_budget.h"
+#include "server/api/release/report_rules.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -73,7 +73,10 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   if (!report->has_value()) return Authorise(shared, std::move(done));
   context_->ToPool(command.origin.user, [this, context = context_, shared, report = **report,
                                          done = std::move(done)]() mutable {
-    const Status room = CheckRoomFor(report, *context->view());
+    const ViewPtr view = context->view();
+    const Status room = CheckNewReport(
+        report, *view,
+        view->settings().NumberOr(kv::Setting::kQuotaBytes, context->options().quota_bytes));
     context->client_thread().Post([this, shared, room, done = std::move(done)]() mutable {
       room.ok() ? Authorise(shared, std::move(done)) : Refuse(*shared, room, std::move(done));
     });

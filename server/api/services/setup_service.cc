@@ -54,9 +54,10 @@ struct StoredToken {
     if (node.TimeMs() >= expires_at_ms) return "expired at " + FormatTimestamp(expires_at_ms);
     if (Describe().joins_left() == 0 && !HasAdmitted(joiner)) return "is used up";
     const auto config = node.status().committed_config;
-    const auto is_gone = [&config](uint64_t id) { return config->WasRemoved(NodeId(id)); };
-    return std::ranges::any_of(record.members(), is_gone) ? "has ended with the removal of a member"
-                                                          : "";
+    // The removed host may know the token. A join that has replaced a member can still be repeated.
+    if (config->tombstones().size() <= record.removals() || config->Find(joiner) != nullptr)
+      return "";
+    return "has ended with the removal of a member";
   }
 };
 
@@ -116,13 +117,14 @@ void ProposeSetup(const PartsPtr& parts, kv::AuthOp op, const Caller& caller, co
       });
 }
 
-void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Caller& /*caller*/,
+void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Caller& caller,
            const Reply& reply) {
   api::GetCaResponse response;
   const api::Ca ca = CurrentCa(parts);
   response.set_ca(ca.certificate());
   api::SealedCa sealed;
   (void)sealed.ParseFromString(parts->context->view()->auth().setup().sealed_ca);
+  if (!caller.origin.user.empty()) response.set_sealed_ca(sealed.SerializeAsString());
   response.set_is_sealed(ca.key().empty() || HasCurrentCa(parts, sealed));
   SendWithHeader(reply, std::move(response));
 }
@@ -192,17 +194,8 @@ void UseToken(const PartsPtr& parts, const Join& join, const std::string& stored
   const auto change = node::PlanJoin(*members.config, members.infos, join.joiner);
   if (!change.ok()) return join.reply.Fail(change.status());
   StoredToken token = StoredToken::Decode(stored);
-  if (!token.HasAdmitted(join.joiner.new_id)) {
-    token.record.add_joined(join.joiner.new_id.value());
-    token.record.add_members(join.joiner.new_id.value());
-  }
-  // One token can replace several lost members.
-  auto& ids = *token.record.mutable_members();
-  for (const raft::ConfigOp& op : change->ops) {
-    if (op.kind == raft::ConfigOpKind::kRemove)
-      ids.erase(std::remove(ids.begin(), ids.end(), op.id.value()), ids.end());
-  }
-  if (token.Encode() == stored) return AddJoiner(parts, join, *change);
+  if (token.HasAdmitted(join.joiner.new_id)) return AddJoiner(parts, join, *change);
+  token.record.add_joined(join.joiner.new_id.value());
   kv::AuthOp op{.action = kv::AuthAction::kAddJoinToken, .user = stored, .secret = token.Encode()};
   parts->proposer.Propose(
       {.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
@@ -315,9 +308,10 @@ void CreateJoinToken(const PartsPtr& parts, const api::CreateTokenRequest& messa
   token.record.set_hash(HashJoinSecret(parts, response.secret()));
   token.record.set_joins(message.joins());
   const auto config = parts->context->node().status().committed_config;
-  for (const raft::Member& member : config->members()) token.record.add_members(member.id.value());
   // The caller's own host may have been removed since it was authorised.
-  if (!caller.issuer.IsNone()) token.record.add_members(caller.issuer.value());
+  if (config->WasRemoved(caller.issuer))
+    return reply.Fail(StatusOf(kv::KvError::kPermissionDenied));
+  token.record.set_removals(config->tombstones().size());
   *response.mutable_token() = token.Describe();
   ProposeSetup(parts, {.action = kv::AuthAction::kAddJoinToken, .secret = token.Encode()}, caller,
                reply, std::move(response));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/releases/records.h"
 #include "base/crypto/crypt.h"
 #include "kv/auth/auth_state.h"
 #include "kv/engine/level_engine.h"
@@ -11,6 +12,8 @@
 #include "kv/index/state.h"
 #include "kv/snapshot/store_directory.h"
 #include "server/backup/restore/staging_directory.h"
+#include "server/node/apply/state_machine.h"
+#include "server/node/messages/envelope.h"
 #include "server/storage/encryption/data_directory.h"
 #include "server/storage/encryption/encrypted_files.h"
 
@@ -69,6 +72,33 @@ Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id
   const Revision newest = backup::ReplaceFamily(options.heads, &successor);
   restored->revision = FirstRevision(options, std::max(newest, restored->old_revision));
   return successor;
+}
+
+// A candidate may have been aborted after the backup, and instances would take it at once. Only a
+// store without a fence and of no standby takes the deletions.
+Status EndReleases(const RestoreOptions& options, std::unique_ptr<kv::Engine> engine) {
+  KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
+  KEEL_RETURN_IF_ERROR(kv::MakeRestored(engine.get(), {.bump_revision = 0,
+                                                       .mark_compacted = false,
+                                                       .applied = state.applied,
+                                                       .applied_term = state.applied_term,
+                                                       .keeps_archive = true}));
+  KEEL_ASSIGN_OR_RETURN(
+      const auto machine,
+      node::StateMachine::Open({.version_max = options.version_max}, std::move(engine)));
+  kv::Command command{.origin = kv::Origin::OfCluster()};
+  command.origin.note = "recovery: a restore ends all releases";
+  for (const char* prefix : {releases::kReleasesPrefix, releases::kCandidatesPrefix}) {
+    command.operation = kv::DeleteRangeOp{.keys = kv::PrefixRange(prefix)};
+    const std::string encoded = kv::EncodeCommand(command);
+    const node::Envelope envelope{.id = {}, .stamped_ms = state.clock.time_ms, .command = encoded};
+    const raft::Entry entry{.term = state.applied_term,
+                            .index = machine->store().state().applied.Next(),
+                            .kind = raft::EntryKind::kCommand,
+                            .payload = node::EncodeEnvelopes({&envelope, 1}).front()};
+    KEEL_RETURN_IF_ERROR(machine->Apply({&entry, 1}).status());
+  }
+  return machine->Sync();
 }
 
 Result<NewCluster> FoundCluster(const RestoreOptions& options, const OldState& old) {
@@ -157,7 +187,7 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
   KEEL_ASSIGN_OR_RETURN(const OldState old, build(inner, root));
   KEEL_ASSIGN_OR_RETURN(member.cluster, FoundCluster(options, old));
   member.id = member.cluster.Find(options.name)->id;
-  KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(inner, root));
+  KEEL_ASSIGN_OR_RETURN(auto engine, OpenState(inner, root));
   KEEL_ASSIGN_OR_RETURN(member.cluster.version,
                         node::CheckVersion(engine.get(), options.version_max));
   KEEL_ASSIGN_OR_RETURN(const RestoreOptions::OldCluster former, ReadOldCluster(engine.get()));
@@ -179,8 +209,12 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
         member.cluster.replaced.insert(head.catalogue().cluster_id);
     }
   }
+  KEEL_RETURN_IF_ERROR(EndReleases(options, std::move(engine)));
+  KEEL_ASSIGN_OR_RETURN(engine, OpenState(inner, root));
+  KEEL_ASSIGN_OR_RETURN(const kv::StoreState ended, kv::ReadStoreState(engine.get()));
+  restored.revision = std::max(restored.revision, ended.revision);
   KEEL_RETURN_IF_ERROR(
-      kv::MakeRestored(engine.get(), {.bump_revision = restored.revision - state.revision,
+      kv::MakeRestored(engine.get(), {.bump_revision = restored.revision - ended.revision,
                                       .mark_compacted = options.mark_compacted,
                                       .applied = kRestoredBase.index,
                                       .applied_term = kRestoredBase.term,

@@ -445,7 +445,7 @@ export const CHINESE = {
   'Too many wrong passwords. Try again in a second.': '密码错误次数过多，请一秒后再试。',
   'Total weight': '总权重',
   'Try again': '重试',
-  'Type a prefix, such as shop/, to release a change to it.': '输入一个前缀（如 shop/），即可发布对它的变更。',
+  'Type a prefix, such as config/shop/, to release a change to it.': '输入一个前缀（如 config/shop/），即可发布对它的变更。',
   'Undo': '撤销',
   'Undo revision {revision}': '撤销修订版本 {revision}',
   'Unknown': '未知',

@@ -121,7 +121,7 @@ export const releasesPage = (root, parameters, signal) => listPage(root, paramet
   symbol: 'release',
   header: heading(t('Releases'), t('See who runs which version of a config, and release a change in stages.')),
   searchLabel: t('Find or type a prefix'),
-  nothing: [t('No releases or instances'), t('Type a prefix, such as shop/, to release a change to it.')],
+  nothing: [t('No releases or instances'), t('Type a prefix, such as config/shop/, to release a change to it.')],
   offer: (text) => ({ name: text.replace(/\/?$/, '/'), extra: h('small', t('Open')) }),
   list: async () => [...(await listPrefixes(signal))].map(toItem),
   open: showPrefix,

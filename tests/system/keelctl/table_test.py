@@ -310,8 +310,10 @@ def test_config_files_leave_out_definitions_indexes_and_counters(cluster):
     assert "__keel" not in run(cluster, "get", "--tree", "")
     path = cluster.directory / "all.json"
     path.write_text('{"mode": "fast"}')
-    assert "__keel" not in run(cluster, "apply", "-f", str(path), "--prune", "--whole-store")
-    assert verify(cluster) == 0
+    for where in (["--prune", "--whole-store"], ["--prefix=orders/"], ["--prefix=orders/config/", "--prune"]):
+        assert "has rows of the table orders" in keelctl(cluster, "apply", "-f", str(path), *where).stderr
+    assert "__keel" not in run(cluster, "apply", "-f", str(path))
+    assert verify(cluster) == 4
     assert insert(cluster, {}) == 5
 
 

@@ -123,6 +123,9 @@ def test_a_restore_on_a_new_host_ends_the_old_cluster_with_the_recovery_key(site
     a, b, c = site.start("abc")
     a.ctl("snapshot", "save", site.folder / "backup.keel")
     key = shutil.move(a.folder / "recovery.key", site.folder)
+    a.init(f"--recovery-key={key}")
+    for host in (b, c):
+        at(host, "get", "k")
     for host in (a, b, c):
         host.kill()
     shutil.rmtree(a.folder)
@@ -169,9 +172,8 @@ def test_one_address_or_all_can_change(site):
     for wrong, error in (("a", "want NAME=HOST"), ("a=127.0.0.2:1", "without a port"), ("a=x\n--y", "want NAME=HOST"), ("a=192.0.2.1", "cannot listen")):
         keelctl("cluster", "move", wrong, f"--dir={a.folder}", fails=error)
     assert a.is_running()
-    wait_for("a has noted its peers", lambda: (a.folder / "data/endpoints").read_text().count(",") == 2)
     assert "the others know that" in move(a, "a=127.0.0.2")
-    assert peer_hosts(b) == {"a": ["127.0.0.2"], "b": ["127.0.0.1"], "c": ["127.0.0.1"]}
+    wait_for("a has reported", lambda: peer_hosts(b) == {"a": ["127.0.0.2"], "b": ["127.0.0.1"], "c": ["127.0.0.1"]})
 
     for host in hosts:
         host.kill()
@@ -193,8 +195,8 @@ def test_a_read_replica_gets_a_certificate_for_its_new_address(site):
     for host in (a, r):
         host.kill()
     pairs = "a=127.0.0.3", "r=127.0.0.4"
-    for host in (a, r):
-        move(host, *pairs, KEELCTL_COMMAND_TIMEOUT="10s")
+    move(a, pairs[0], "r=127.0.0.9")  # one side of each pair may have a wrong address
+    move(r, *pairs)
     assert at(r, "get", "k") == "k\nv\n"
 
 

@@ -44,6 +44,7 @@ def test_an_old_and_a_new_password_overlap_until_the_old_one_is_dropped(site):
     a.ctl("app", "add", "shop", "--prefix=shop/", "--keep-old", fails="needs --new-password")
     new = a.add_app("shop", "--prefix=shop/", "--new-password", "--keep-old")
     assert new != old and a.add_app("shop", "--prefix=shop/") == new
+    a.ctl("app", "add", "shop", "--prefix=shop/", f"--dir={site.folder}/shop", "--new-password", "--keep-old", fails="use --drop-old first")
     for app in (old, new):
         keelctl("put", "shop/k", "v", **app)
     assert a.add_app("shop", "--prefix=shop/", "--drop-old") == new
@@ -73,7 +74,7 @@ def test_an_application_logs_in_while_strangers_guess(site):
 
 def test_an_application_that_may_only_read_can_store_nothing_but_reports(site):
     a, = site.start("a")
-    app, key = a.add_app("shop", "--prefix=shop/", "--read-only"), "__keel/instances/shop/@"
+    app, key = a.add_app("shop", "--config=shop/"), "__keel/instances/shop/@"
     lease = "--lease=" + keelctl("lease", "grant", "600", **app).split()[1]
     for words in (["put", key, "v"], ["put", key, "v" * 8192, lease], ["add", key, "1"]):
         keelctl(*words, fails="may write only reports", **app)
@@ -82,10 +83,12 @@ def test_an_application_that_may_only_read_can_store_nothing_but_reports(site):
         for first in range(1, 10_000, 101):
             puts = (field(2, field(2, field(1, f"{key}{number}".encode()))) for number in range(first, first + 101))
             channel.unary_unary("/etcdserverpb.KV/Txn")(b"".join(puts))
-    keelctl("put", key + "new", "v", lease, fails="10,000 reports", **app)
+    keelctl("put", key + "new", "v", lease, fails="10000 reports", **app)
     keelctl("put", key, "changed", lease, **app)
-    other = a.add_app("mail", "--prefix=mail/", "--read-only")
+    other = a.add_app("mail", "--config=mail/")
     keelctl("put", "__keel/instances/mail/@", "v", "--lease=" + keelctl("lease", "grant", "600", **other).split()[1], **other)
+    a.ctl("settings", "set", "quota-backend-bytes", "32MiB")
+    keelctl("put", key + "new", "v", lease, fails="512 reports", **app)
 
 
 def test_a_restore_needs_only_the_recovery_file_and_names_what_it_revives(site):

@@ -101,10 +101,11 @@ def test_a_false_cluster_never_gets_the_secret(site, shown):
 def test_a_lost_disk_starts_no_second_cluster_and_one_command_replaces_it(site):
     a, b, c = site.start("abc")
     a.ctl("put", "k", "v")
-    invitation = b.invite("--joins=3")
+    invitation = b.invite("--joins=2")
     site["d"].join(invitation, "--replace=c", "--timeout=1s", fails="c is still running")
     site["d"].join(invitation, "--replace=x", fails="there is no member x")
     for host in (a, c):
+        invitation = b.invite()
         host.kill()
         shutil.rmtree(host.folder / "data")
         started = subprocess.run([program_path("keeld"), f"--flagfile={host.folder}/keeld.flags"], capture_output=True, text=True, check=False)

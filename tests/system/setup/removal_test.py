@@ -18,7 +18,8 @@ def test_nothing_from_a_removed_host_logs_in_or_joins(site, role):
     a, b, c = *site.start("ab"), site["c"]
     c.join(a.invite(), *role)
     assert (c.folder / "ca/ca.key").exists() == (not role) and not (c.folder / "join.key").exists()
-    made = [a.endpoint, *c.invite()[1:]]
+    made = [a.endpoint, *c.invite("--joins=5")[1:]]
+    site["d"].join(made, *role, "--replace=c", "--timeout=1s", fails="c is still running")
     with subprocess.Popen([program_path("keelctl"), "watch", "k", "--rev=1", f"--endpoints={a.endpoint}"], text=True, stdout=subprocess.PIPE,
                           env={**ENVIRONMENT, "KEELCTL_CONFIG": str(c.folder / "keelctl.conf")}) as watch:
         try:
@@ -92,5 +93,9 @@ def test_a_lock_out_lists_what_the_thief_has_left(site):
     site["spy"].join(thief.invite(), "--read-replica")
     said = a.ctl("cluster", "lock-out", "c", f"--endpoints={a.endpoint}")
     assert all(text in said for text in ("c is removed", f"archive = {site.folder}/loot", "helper: root", "spy at https://", "--new-password"))
-    assert "There is no member c" in a.ctl("cluster", "lock-out", "c")
+    assert "--recovery-key" in said
+    a.ctl("cluster", "lock-out", "c", fails="there is no member c")
+    spy, = (member["ID"] for member in json.loads(a.ctl("member", "list", "-w=json"))["members"] if member["name"] == "spy")
+    a.ctl("cluster", "lock-out", f"{spy:x}")
+    assert a.names() == ["a", "b"]
     thief.ctl("get", "k", f"--endpoints={a.endpoint}", fails="belongs to no member")

@@ -40,6 +40,8 @@ inline constexpr std::string_view kHashKv = "/etcdserverpb.Maintenance/HashKV";
 inline constexpr std::string_view kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 inline constexpr std::string_view kMoveLeader = "/etcdserverpb.Maintenance/MoveLeader";
 
+inline constexpr std::string_view kKeepHistory = "/keel.api.History/Keep";
+inline constexpr std::string_view kListKept = "/keel.api.History/ListKept";
 inline constexpr std::string_view kListSettings = "/keel.api.Admin/ListSettings";
 inline constexpr std::string_view kSetSetting = "/keel.api.Admin/SetSetting";
 inline constexpr std::string_view kResetSetting = "/keel.api.Admin/ResetSetting";

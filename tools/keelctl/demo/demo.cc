@@ -34,9 +34,9 @@ namespace {
 constexpr std::chrono::minutes kDemoTimeout(1);
 constexpr std::chrono::milliseconds kDemoPollInterval(10);
 constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
-    {"shop/config/checkout", "currency: EUR\nshipping: 4.90\nfree_shipping_from: 40\n"},
-    {"shop/config/features/gift-cards", "off"},
-    {"shop/config/features/reviews", "on"},
+    {"config/shop/checkout", "currency: EUR\nshipping: 4.90\nfree_shipping_from: 40\n"},
+    {"config/shop/features/gift-cards", "off"},
+    {"config/shop/features/reviews", "on"},
     {"shop/orders/1001", R"({"customer":"c-17","item":"coffee","count":2})"},
     {"shop/orders/1002", R"({"customer":"c-42","item":"teapot","count":1})"},
     {"shop/prices/coffee", "8.90"},
@@ -249,7 +249,7 @@ Status Tour::Undo() {
   KEEL_ASSIGN_OR_RETURN(const keel::Header header, ReadHeader());
   const std::string good = std::to_string(header.revision.value());
   Say("At revision " + good + " all is well. Then a script goes wrong.");
-  KEEL_RETURN_IF_ERROR(Run({"put shop/prices/teapot 0.24", "del shop/config/checkout"}));
+  KEEL_RETURN_IF_ERROR(Run({"put shop/prices/teapot 0.24", "del shop/prices/tea"}));
   Say("The history shows what happened, and one command takes it back.");
   return Run(
       {"history shop/ --from " + good, "undo --prefix shop/ --to-revision " + good + " --yes"});
@@ -332,7 +332,7 @@ Status Tour::Explore() {
   KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
   Say("The cluster is yours. Open " + console_ +
       ", or type commands of keelctl:\n"
-      "`tree`, `history shop/`, `get shop/config/checkout`, `help`. `exit` ends the demo.");
+      "`tree`, `history shop/`, `get config/shop/checkout`, `help`. `exit` ends the demo.");
   // At a terminal, Ctrl-C ends only the command or the line.
   const bool is_typed = isatty(STDIN_FILENO) == 1;
   while (!interrupt::StopRequested()) {

@@ -16,6 +16,11 @@ constexpr char kJoinTokenPrefix[] = "keel1";
 // The hash covers the whole file, so that a false cluster cannot append a CA of its own.
 std::string HashOfCa(std::string_view ca) { return keel::Hex(Sha256Of(ca)); }
 
+std::string HashOfSigner(const api::SealedCa::Contents& contents) {
+  const auto chain = net::tls::ReadVouchers(contents.signer().certificate());
+  return chain.empty() ? "" : chain.front().key_hash;
+}
+
 }  // namespace
 
 // The random name tells the CAs of different clusters apart in a list of trusted ones.
@@ -52,7 +57,7 @@ Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key)
   KEEL_ASSIGN_OR_RETURN(*contents.mutable_signer(), MakeCa());
   api::SealedCa sealed;
   sealed.set_fingerprint(Sha256Of(ca.SerializeAsString()));
-  sealed.set_signer_hash(net::tls::ReadVouchers(contents.signer().certificate()).at(0).key_hash);
+  sealed.set_signer_hash(HashOfSigner(contents));
   KEEL_ASSIGN_OR_RETURN(*sealed.mutable_salt(), RandomBytes(kSaltBytes));
   Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
   sealed.set_encrypted(cipher.Seal({.bytes = contents.SerializeAsString()}));
@@ -68,7 +73,12 @@ Result<api::SealedCa::Contents> UnsealCa(const std::string& stored,
   Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
   const Result<std::string> plain = cipher.Open({.bytes = sealed.encrypted()});
   api::SealedCa::Contents contents;
-  if (plain.ok() && contents.ParseFromString(*plain)) return contents;
+  // The two hashes are outside the encrypted part, where root could have changed them.
+  if (plain.ok() && contents.ParseFromString(*plain) &&
+      sealed.signer_hash() == HashOfSigner(contents) &&
+      sealed.fingerprint() == Sha256Of(contents.ca().SerializeAsString())) {
+    return contents;
+  }
   return FailedPrecondition(
       "this is not the recovery key of the backup: give the right one, or leave out --recovery-key "
       "to restore the data under a new CA");

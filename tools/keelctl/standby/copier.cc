@@ -204,7 +204,18 @@ Status Copier::TryRound(Round round) {
   while (round == Round::kFollow && std::chrono::steady_clock::now() < end) {
     KEEL_RETURN_IF_ERROR(CopyChanges(head));
   }
+  CopyRules();
   return {};
+}
+
+// The data matters more, so a failure does not stop the copy.
+void Copier::CopyRules() {
+  const Result<bool> has_changed = rules_.Copy(source_.calls(), *target_);
+  // The size of the parts follows a setting.
+  if (has_changed.value_or(true)) is_resumed_ = false;
+  const std::string failure = has_changed.ok() ? "" : DescribeFailure(has_changed.status());
+  if (std::exchange(rules_failure_, failure) != failure && !failure.empty())
+    terminal_.Note("Warning: cannot copy a setting or a rule of `history keep`: " + failure);
 }
 
 Status Copier::CopyChanges(const Source::Head& head) {

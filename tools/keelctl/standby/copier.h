@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "api/keel/standby.pb.h"
+#include "tools/keelctl/standby/rule_copier.h"
 #include "tools/keelctl/standby/source.h"
 
 namespace keel::ctl {
@@ -50,6 +51,7 @@ class Copier {
   Status Load(const api::StandbyResponse& standby);
   Status TryRound(Round round);
   Status CopyChanges(const Source::Head& head);
+  void CopyRules();
   Status CopyLeases(kv::SourceUpdate* update);
   // Adds those of the leases to the update that the standby may not have yet.
   Status AddNewLeases(std::vector<kv::LeaseId> ids, kv::SourceUpdate* update);
@@ -60,8 +62,10 @@ class Copier {
   Terminal& terminal_;
   const Options options_;
   std::unique_ptr<Calls> target_;
-  bool has_begun_ = false;   // both sides have answered
-  uint64_t standby_id_ = 0;  // the target's id, once it has been a standby
+  RuleCopier rules_;
+  std::string rules_failure_;  // the last one that was shown
+  bool has_begun_ = false;     // both sides have answered
+  uint64_t standby_id_ = 0;    // the target's id, once it has been a standby
   // The members below are valid only after Resume, and until a failure.
   bool is_resumed_ = false;
   uint64_t source_id_ = 0;

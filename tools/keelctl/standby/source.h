@@ -69,6 +69,7 @@ class Source {
   // Returns nothing if the source cannot tell, as etcd 3.4.
   [[nodiscard]] Result<std::optional<AuthVersion>> ReadAuthVersion();
   [[nodiscard]] Result<kv::CopiedAuth> ReadAuth();
+  [[nodiscard]] Calls& calls() const { return calls_; }
 
  private:
   [[nodiscard]] std::string UsersPath() const;

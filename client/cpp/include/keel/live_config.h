@@ -63,6 +63,9 @@ struct ConfigOptions {
   std::string cache_directory = {};
   // Whether a prefix without keys is acceptable.
   bool allow_empty = false;
+  // The instance reports its version only while this returns true, so a release stops at a
+  // candidate that makes it ill. Another thread calls it every few seconds.
+  std::function<bool()> is_healthy = {};
 };
 
 namespace internal {
@@ -79,6 +82,7 @@ class ConfigFollower {
     Instance instance;
     std::string cache_directory;
     bool allow_empty = false;
+    std::function<bool()> is_healthy = {};
   };
 
   [[nodiscard]] static Result<std::unique_ptr<ConfigFollower>> Start(const Client* client,
@@ -114,7 +118,8 @@ class LiveConfig {
         .prefix = std::move(prefix),
         .instance = {.name = std::move(options.instance), .labels = std::move(options.labels)},
         .cache_directory = std::move(options.cache_directory),
-        .allow_empty = options.allow_empty};
+        .allow_empty = options.allow_empty,
+        .is_healthy = std::move(options.is_healthy)};
     plain.accept = [check = std::move(options.check), prefix = plain.prefix](
                        const ConfigValues& values) -> Result<internal::ConfigFollower::Builder> {
       KEEL_ASSIGN_OR_RETURN(T decoded, internal::DecodeConfig<T>(prefix, values));

@@ -48,6 +48,8 @@ class KeptKey;
 struct RegisterOptions {
   // If the process dies, the instance leaves the lists after this time.
   Seconds ttl{10};
+  // The instance is listed only while this returns true. Another thread calls it every few seconds.
+  std::function<bool()> is_healthy = {};
 };
 
 // Keeps an instance registered, also after its lease was lost or its key was deleted.

@@ -15,7 +15,8 @@ import (
 const (
 	leaseTTL = 10 * time.Second
 	// After this time, the client goes on revoking a lease in the background.
-	revokeTimeout = 3 * time.Second
+	revokeTimeout  = 3 * time.Second
+	healthInterval = 3 * time.Second
 )
 
 // Settings describes a [Key].
@@ -26,6 +27,8 @@ type Settings struct {
 	IsWatched bool
 	// Warning is logged with failures.
 	Warning string
+	// IsHealthy may be nil. The key exists only while it returns true.
+	IsHealthy func() bool
 }
 
 // A Key is put again, with a new lease if necessary, whenever it may be gone.
@@ -81,12 +84,21 @@ func (k *Key) Close() {
 
 // hold puts the key and its later values, and returns when the key may be gone.
 func (k *Key) hold(ctx context.Context) error {
+	health := time.NewTicker(healthInterval)
+	defer health.Stop()
+	for !k.isHealthy() {
+		k.retireLease()
+		k.revokeLost(ctx)
+		k.start(nil)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-health.C:
+		}
+	}
 	revision, err := k.establish(ctx)
 	if !follow.IsOutage(err) {
-		select {
-		case k.started <- err:
-		default:
-		}
+		k.start(err)
 	}
 	if err != nil {
 		return err
@@ -104,7 +116,14 @@ func (k *Key) hold(ctx context.Context) error {
 			return nil
 		case <-k.lease.Done():
 			return nil
+		case <-health.C:
+			if !k.isHealthy() {
+				return nil
+			}
 		case <-k.changed:
+			if !k.isHealthy() {
+				return nil
+			}
 			release := follow.TakeSlot(ctx)
 			_, err := k.put(ctx)
 			release()
@@ -126,6 +145,21 @@ func (k *Key) hold(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+func (k *Key) start(result error) {
+	select {
+	case k.started <- result:
+	default:
+	}
+}
+
+func (k *Key) isHealthy() (is bool) {
+	_ = follow.Guard("the health function", func() error {
+		is = k.settings.IsHealthy == nil || k.settings.IsHealthy()
+		return nil
+	})
+	return is
 }
 
 // establish puts the key with a lease that is alive, and returns the revision.

@@ -53,8 +53,9 @@ async def run_in_thread(function: Callable[..., T], *arguments: object) -> T:
 class Callback:
     """A function of the program. With an `AsyncClient` it runs in the loop that has passed it."""
 
-    def __init__(self, job: Job, name: str, function: Callable[[Any], object] | None) -> None:
+    def __init__(self, job: Job, name: str, function: Callable[..., object] | None) -> None:
         self._job, self._name, self._function = job, name, function
+        self.is_given = function is not None
         self._is_async = not job.store.waiter.blocks
         if function is not None and not callable(function):
             raise InvalidArgumentError(f"invalid {name} {function!r}: want a function")
@@ -62,18 +63,17 @@ class Callback:
             raise InvalidArgumentError(f"{name} is async: use keel.AsyncClient")
         self._loop = asyncio.get_running_loop() if self._is_async else None
         self._engine = job.engine
-        self._task: asyncio.Task[Outcome] | None = None  # The loop keeps only a weak reference.
 
-    async def call(self, argument: object) -> Outcome:
+    async def call(self, *arguments: object) -> Outcome:
         if self._function is None:
             return Outcome()
         if not self._is_async:
-            return await try_in_thread(lambda: self._invoke(argument))
+            return await try_in_thread(lambda: self._invoke(arguments))
         if self._loop is not None and not self._engine.thread.is_inherited:
-            if (outcome := await self._call_in_loop(self._loop, argument)) is not None:
+            if (outcome := await self._call_in_loop(self._loop, arguments)) is not None:
                 return outcome
         # The program's loop is closed, or belongs to the parent process.
-        outcome = await try_in_thread(lambda: asyncio.run(self._invoke_async(argument)))
+        outcome = await try_in_thread(lambda: asyncio.run(self._invoke_async(arguments)))
         return outcome.result or outcome
 
     async def notify(self, argument: object) -> None:
@@ -81,13 +81,13 @@ class Callback:
         if (error := (await self.call(argument)).error) is not None:
             log.error("%s of %s has failed", self._name, self._job.subject, exc_info=error)
 
-    def _invoke(self, argument: object) -> object:
+    def _invoke(self, arguments: tuple[object, ...]) -> object:
         assert self._function is not None
-        return None if self._job.is_closed else self._function(argument)
+        return None if self._job.is_closed else self._function(*arguments)
 
-    async def _invoke_async(self, argument: object) -> Outcome:
+    async def _invoke_async(self, arguments: tuple[object, ...]) -> Outcome:
         try:
-            result = self._invoke(argument)
+            result = self._invoke(arguments)
             return Outcome(await result if inspect.isawaitable(result) else result)
         except (KeyboardInterrupt, GeneratorExit, asyncio.CancelledError):
             raise
@@ -95,20 +95,21 @@ class Callback:
             return Outcome(error=error)
 
     async def _call_in_loop(
-        self, loop: asyncio.AbstractEventLoop, argument: object
+        self, loop: asyncio.AbstractEventLoop, arguments: tuple[object, ...]
     ) -> Outcome | None:
         """Returns None if the loop has ended before the function could run."""
         ended = Signal()
+        task: asyncio.Task[Outcome] | None = None
 
         def begin() -> None:
-            self._task = loop.create_task(self._invoke_async(argument))
-            self._task.add_done_callback(lambda _: ended.set())
+            nonlocal task
+            task = loop.create_task(self._invoke_async(arguments))
+            task.add_done_callback(lambda _: ended.set())
 
         with contextlib.suppress(RuntimeError):  # The loop is closed.
             loop.call_soon_threadsafe(begin)
         while not ended.is_set and not loop.is_closed():
             await ASYNCIO.wait(ended, _LOOP_CHECK_S)
-        task, self._task = self._task, None
         if task is None or not task.done():
             return None
         if task.cancelled() or task.exception() is not None:

@@ -125,10 +125,11 @@ class ConfigJob(Job):
         labels: Mapping[str, str] | None,
         cache_directory: Path | None,
         allow_empty: bool,
+        is_healthy: Callable[[], object] | None,
     ) -> None:
         self._prefix = to_bytes(prefix)
         if not self._prefix.endswith(b"/"):
-            raise InvalidArgumentError(f'invalid prefix {prefix!r}: want a final /, as in "shop/"')
+            raise InvalidArgumentError(f'invalid prefix {prefix!r}: want a final /, as in "app/"')
         # A config that contains its own reports would change with each of them.
         if self._prefix.startswith(b"__keel/"):
             raise InvalidArgumentError(f"invalid prefix {prefix!r}: Keel itself uses __keel/")
@@ -137,6 +138,7 @@ class ConfigJob(Job):
         self._type, self._allows_empty = type, allow_empty
         self._check = Callback(self, "check", check)
         self._on_change = Callback(self, "on_change", on_change)
+        self._health = Callback(self, "is_healthy", is_healthy)
         self._identity = Identity(self._prefix, instance, labels)
         self._cache = Cache(cache_directory, "config", self._prefix)
         self._verdicts: dict[str, ConfigVersion[Any] | Rejection] = {}
@@ -152,8 +154,8 @@ class ConfigJob(Job):
     async def run(self) -> None:
         reading = None if self.ready.is_set else await self._load()
         self.ready.set()
-        reports = b"__keel/instances/" + self._prefix
-        report = KeptKey(self, lambda lease: b"%b@%x" % (reports, lease), self._make_report())
+        start = b"__keel/instances/%b@" % self._prefix
+        report = KeptKey(self, lambda lease: start + b"%x" % lease, self._make_report(), self._health)
         self.spawn(report.run("report the version of"))
 
         async def follow() -> None:

@@ -10,16 +10,21 @@ from .._core.leases import LeaseKeeper
 from .._core.methods import PUT
 from .._core.waiting import ASYNCIO, Signal
 from .._errors import LeaseNotFoundError, LoginError, PermissionDeniedError
+from .callbacks import Callback
 from .job import PATIENCE_S, Job
 
 _TTL_S = 10
+_HEALTH_INTERVAL_S = 3
 
 
 class KeptKey:
     """Puts its key again when the lease is lost or the key is deleted. It runs as a job's task."""
 
-    def __init__(self, job: Job, make_key: Callable[[int], bytes], value: bytes) -> None:
-        """`make_key` gets the id of the lease."""
+    def __init__(
+        self, job: Job, make_key: Callable[[int], bytes], value: bytes, health: Callback
+    ) -> None:
+        """`make_key` gets the id of the lease. The key exists only while `health` returns true."""
+        self._health = health
         self._job, self._make_key, self._value = job, make_key, value
         self.is_ending = False
         self._changed = Signal()
@@ -36,14 +41,33 @@ class KeptKey:
     async def run(self, action: str) -> None:
         """Keeps the key until the task is cancelled, and then revokes the lease."""
         try:
+            if self._health.is_given:
+                self._job.spawn(self._watch_health())
             await self._job.repeat(self._keep, action)
         except (asyncio.CancelledError, Exception):
             self.is_ending = True
-            leases = filter(None, (self._lease, self._lost_lease))
-            await asyncio.gather(*(each.try_to_revoke(PATIENCE_S) for each in leases))
+            await self._withdraw()
             raise
 
+    async def _withdraw(self) -> None:
+        leases = filter(None, (self._lease, self._lost_lease))
+        await asyncio.gather(*(each.try_to_revoke(PATIENCE_S) for each in leases))
+        self._lease = self._lost_lease = None
+
+    async def _is_healthy(self) -> bool:
+        return not self._health.is_given or bool((await self._health.call()).result)
+
+    async def _watch_health(self) -> None:
+        while True:
+            await asyncio.sleep(_HEALTH_INTERVAL_S)
+            if self._lease is not None and not await self._is_healthy():
+                self._changed.set()
+
     async def _keep(self) -> None:
+        while not await self._is_healthy():
+            await self._withdraw()
+            self._job.ready.set()
+            await asyncio.sleep(_HEALTH_INTERVAL_S)
         lease = await self._get_lease()
         key, value = self._make_key(lease.id), self._value
         self._changed.is_set = False

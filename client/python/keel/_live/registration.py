@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Callable
 
 from .._errors import InvalidArgumentError
 from .._keys import to_bytes
 from .._store import Store
+from .callbacks import Callback
 from .instances import WEIGHT_MAX, Instance, encode_instance, to_service_prefix
 from .job import PATIENCE_S, REFUSALS, AsyncHandle, BlockingHandle, Job, log
 from .kept_key import KeptKey
@@ -17,7 +19,13 @@ class RegistrationJob(Job):
     runs_in_children = False
 
     def __init__(
-        self, store: Store, name: str, address: str, weight: int, labels: Mapping[str, str] | None
+        self,
+        store: Store,
+        name: str,
+        address: str,
+        weight: int,
+        labels: Mapping[str, str] | None,
+        is_healthy: Callable[[], object] | None,
     ) -> None:
         self._prefix = to_service_prefix(name)
         if not isinstance(address, str) or not address:
@@ -31,7 +39,8 @@ class RegistrationJob(Job):
         key = self._prefix + to_bytes(address)
         instance = Instance(address, weight, {} if labels is None else check_labels(labels))
         super().__init__(store, f"{address} as an instance of {name!r}")
-        self._key = KeptKey(self, lambda _: key, encode_instance(instance))
+        health = Callback(self, "is_healthy", is_healthy)
+        self._key = KeptKey(self, lambda _: key, encode_instance(instance), health)
 
     async def run(self) -> None:
         wait_s = 0 if self.is_outage_known else PATIENCE_S

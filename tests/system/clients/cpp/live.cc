@@ -1,8 +1,14 @@
 #include "tests/system/clients/cpp/live.h"
 
+#include <filesystem>
+
 namespace keel::driver {
 
 namespace {
+
+std::function<bool()> HealthOf(const Json& request) {
+  return [file = request.value("ill_file", "")] { return !std::filesystem::exists(file); };
+}
 
 Json ConfigToJson(const Config<Settings>& config) {
   Json raw = Json::array();
@@ -30,7 +36,8 @@ void LiveObject::LoadConfig(const Client* client, const Json& request) {
   ConfigOptions<Settings> options{.instance = request.value("instance", ""),
                                   .labels = request.value("labels", Labels()),
                                   .cache_directory = request.value("cache_directory", ""),
-                                  .allow_empty = request.value("allow_empty", false)};
+                                  .allow_empty = request.value("allow_empty", false),
+                                  .is_healthy = HealthOf(request)};
   options.check = [stream, request](const Settings& settings) {
     Print({{"stream", stream}, {"checked", settings}});
     if (settings.name == "check crashes") return Internal("the check has crashed");
@@ -58,7 +65,8 @@ Json LiveObject::Create(const Client* client, const std::string& op, const Json&
     const ServiceInstance instance{.address = request.at("address"),
                                    .weight = request.value("weight", 1),
                                    .labels = request.value("labels", Labels())};
-    registration_ = Unwrap(Registration::Register(*client, service, instance));
+    registration_ = Unwrap(
+        Registration::Register(*client, service, instance, {.is_healthy = HealthOf(request)}));
     return Json::object();
   }
   ResolveOptions options{.cache_directory = request.value("cache_directory", "")};

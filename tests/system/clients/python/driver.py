@@ -367,6 +367,7 @@ async def op_load_config(client, request):
             check=check,
             on_change=note if IS_ASYNC else lambda config: run_to_end(note(config)),
             **choose(request, "instance", "labels", "cache_directory", "allow_empty"),
+            **health_of(request),
         )
     )
     return {"config": show_config(live.current())}
@@ -378,8 +379,14 @@ async def op_current(_, request):
     return {"config": show_config(config), "rejected": rejected and dataclasses.asdict(rejected)}
 
 
+def health_of(request):
+    if "ill_file" not in request:
+        return {}
+    return {"is_healthy": lambda: not os.path.exists(request["ill_file"])}
+
+
 async def op_register(client, request):
-    options = choose(request, "weight", "labels")
+    options = choose(request, "weight", "labels") | health_of(request)
     registration = await wait(client.register(request["service"], request["address"], **options))
     objects[request["name"]] = registration
 

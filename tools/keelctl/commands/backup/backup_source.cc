@@ -62,7 +62,7 @@ Status BackupSource::Announce() {
   return recovery.recovery_key.empty() ? Status() : CheckRecoveryKey(recovery.recovery_key);
 }
 
-// The key may have changed after the base. The restore checks it again, for its exact moment.
+// The CA may have been sealed again after the base. Clients and old members know the newest one.
 Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
   if (is_of_etcd_) return UnsealCa("", recovery_key).status();
   Progress progress(&context_.terminal(), ProgressInBytes("checking the recovery key"));
@@ -76,15 +76,21 @@ Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
   if (sealed.status().code() == Code::kDataLoss && !context_.flags().Switch("dry-run")) return {};
   KEEL_RETURN_IF_ERROR(sealed.status());
   Status fits = UnsealCa(*sealed, recovery_key).status();
-  if (fits.ok() || !archive_.has_value()) return fits;
+  if (fits.ok()) sealed_ca_ = *sealed;
+  if (!archive_.has_value()) return fits;
   const auto visit = [&](const kv::AuthOp& op, uint64_t /*time_ms*/) {
-    if (op.action == kv::AuthAction::kSetSealedCa && !fits.ok())
-      fits = UnsealCa(op.secret, recovery_key).status();
+    if (op.action != kv::AuthAction::kSetSealedCa) return;
+    fits = UnsealCa(op.secret, recovery_key).status();
+    if (fits.ok()) sealed_ca_ = op.secret;
   };
   const auto read = restore::ForEachAuthOp(
       *archive_, plan_.bases.front()->at.index, visit,
       [&progress](const auto& /*at*/) { return ShowRestoreProgress(&progress)({}); });
-  return fits.ok() || read.ok() ? fits : read.status();
+  if (read.status().code() == Code::kCancelled) return read.status();
+  if (sealed_ca_.empty()) return read.ok() ? fits : read.status();
+  if (!fits.ok())
+    context_.terminal().Note("warning: the cluster has later got another recovery key");
+  return {};
 }
 
 // A restore takes these changes back, so it may revive a password that was stolen.
@@ -170,6 +176,8 @@ Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions opti
     outcome.member = restored.member;
   } else if (!archive_.has_value()) {
     KEEL_ASSIGN_OR_RETURN(outcome.member, restore::Restore(options));
+    context_.terminal().Note(
+        "users, roles and passwords are those of the snapshot: repeat later changes");
   } else {
     restore::RestoredPoint& point = outcome.point.emplace();
     KEEL_ASSIGN_OR_RETURN(outcome.member,

@@ -20,6 +20,8 @@ class BackupSource {
   explicit BackupSource(const CommandContext& context) : context_(context) {}
 
   [[nodiscard]] const std::string& address() const { return address_; }
+  // Returns the newest sealed CA that the recovery key opens, if Announce() has found one.
+  [[nodiscard]] const std::string& sealed_ca() const { return sealed_ca_; }
   // Finds what a restore would bring back, and prints that. It writes nothing, and reads little
   // unless it has a recovery key to check.
   Status Announce();
@@ -44,6 +46,7 @@ class BackupSource {
   SnapshotFiles files_{address_, &context_.terminal()};
   const net::SystemClock clock_;
   std::string key_;
+  std::string sealed_ca_;
   bool is_of_etcd_ = false;
   std::vector<backup::Head> heads_;
   std::optional<backup::Archive> archive_;

@@ -43,7 +43,8 @@ ExitCode RunStandbyPromote(CommandContext& context) {
            (complete_ms == 0 ? "It had not caught up yet"
                              : "It has every write that the source acknowledged before " +
                                    FormatTimestamp(complete_ms)) +
-           ", and at least revision " + std::to_string(before->header().revision()) + ".\n" +
+           ", and at least revision " + std::to_string(before->header().revision()) +
+           ".\nIts archive and its quota are its own: check them with `keelctl settings list`.\n" +
            (holds_leases ? ExplainHeldLeases(context.settings().calls) : "");
   };
   const auto json = [&] {

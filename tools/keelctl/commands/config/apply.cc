@@ -1,11 +1,16 @@
 // apply: makes keys match config files.
+#include <unistd.h>
+
 #include <algorithm>
 #include <map>
 #include <utility>
 
+#include "api/keel/tables.pb.h"
+#include "api/releases/records.h"
 #include "keel/changes.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/config/config_keys.h"
@@ -72,9 +77,31 @@ std::vector<WalkOptions> RangesOfKeys(const document::Keys& keys) {
   return ranges;
 }
 
+// The list has the tables whose rows this user may read, and so could prune. etcd has none.
+Status CheckNoTables(CommandContext& context, const std::string& prefix) {
+  const auto list = context.calls().Any<api::TablesResponse>(
+      method::kListTables, api::ListTablesRequest(), {.is_idempotent = true});
+  if (list.status().code() == Code::kUnimplemented) return {};
+  KEEL_RETURN_IF_ERROR(list.status());
+  for (const auto& table : list->tables())
+    KEEL_RETURN_IF_ERROR(releases::CheckApartFromTable(prefix, table.name()));
+  return {};
+}
+
+// A script cannot answer, so only a person is asked.
+ExitCode AnnounceDeletions(const CommandContext& context, const ApplyPlan& plan) {
+  const auto count = std::ranges::count_if(
+      plan.changes, [](const keel::Change& change) { return !change.after.has_value(); });
+  if (count == 0 || context.flags().Switch("dry-run")) return ExitCode::kSuccess;
+  context.terminal().Note("--prune deletes the keys that the files lack: " + std::to_string(count));
+  const bool asks = isatty(STDIN_FILENO) != 0 && !context.flags().Switch("yes");
+  return asks ? Confirm(context, "Delete them?") : ExitCode::kSuccess;
+}
+
 Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wanted) {
   const bool prunes = context.flags().Switch("prune");
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
+  if (prunes || !prefix.empty()) KEEL_RETURN_IF_ERROR(CheckNoTables(context, prefix));
   ApplyPlan plan;
   std::vector<keel::KeyValue> before;
   std::map<std::string, keel::KeyValue> temporary;
@@ -228,6 +255,8 @@ ExitCode RunApply(CommandContext& context) {
   if (!wanted.ok()) return FailToReadFile(context, wanted.status());
   const Result<ApplyPlan> plan = PlanApply(context, *wanted);
   if (!plan.ok()) return context.Fail(plan.status());
+  if (const ExitCode answer = AnnounceDeletions(context, *plan); answer != ExitCode::kSuccess)
+    return answer;
   const Result<std::string> offer = KeepOrOfferHistory(context);
   if (!offer.ok()) {
     return context.Fail(ExitCode::kError, "--keep-history, which needs the role root: " +
@@ -261,6 +290,8 @@ constexpr Flag kApplyFlags[] = {
     kNoteFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the changes, but write nothing"},
     kConfigPruneFlag,
+    {"yes", 'y', FlagKind::kSwitch, "false",
+     "on a terminal, do not ask before --prune deletes keys"},
     {"whole-store", 0, FlagKind::kSwitch, "false", "allow --prune without a prefix"},
     kConfigFormatFlag,
     kConfigDepthFlag,
@@ -273,7 +304,8 @@ constexpr std::string_view kApplyDetails =
     "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
     "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
     "one transaction, which fails if another client has put one of the keys since they were read.\n"
-    "--prune refuses empty inputs, and keeps keys with a lease or a TTL.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease or a TTL. The prefix must have no\n"
+    "table. "
     "`keelctl get --tree PREFIX` prints keys in the same form.\n"
     "\n"
     "Example:\n"

@@ -244,7 +244,7 @@ constexpr std::string_view kHistoryKeepDetails =
     "while either covers it. Without arguments, the command lists the kept prefixes.\n"
     "\n"
     "Example:\n"
-    "  keelctl history keep shop/ --for 365d\n";
+    "  keelctl history keep config/ --for 365d\n";
 
 const Registration kHistoryCommands(
     heading::kHistory, 10,

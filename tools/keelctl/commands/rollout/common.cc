@@ -16,9 +16,9 @@ ExitCode RunWithRollout(
   const std::string prefix = given.empty() ? "" : AsDirectory(given.front());
   if (given.size() > 1 || (prefix.empty() && need == PrefixNeed::kRequired) ||
       prefix.starts_with("__keel/")) {
-    return context.Fail(
-        ExitCode::kBadArguments,
-        std::string(context.command().name) + " takes the prefix of one config, such as shop/");
+    return context.Fail(ExitCode::kBadArguments,
+                        std::string(context.command().name) +
+                            " takes the prefix of one config, such as config/shop/");
   }
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);

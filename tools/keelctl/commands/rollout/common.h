@@ -11,7 +11,7 @@
 namespace keel::ctl {
 
 inline constexpr Flag kRolloutPrefixFlag = {"prefix", 0, FlagKind::kText, "",
-                                            "the prefix of the config, such as shop/"};
+                                            "the prefix of the config, such as config/shop/"};
 
 enum class PrefixNeed : uint8_t { kRequired, kOptional };
 // Runs `command` for the prefix in --prefix or in the only argument, and prints its error.

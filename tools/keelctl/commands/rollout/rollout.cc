@@ -419,9 +419,10 @@ constexpr std::string_view kRolloutStartDetails =
     "clients see the candidate only after `rollout promote`.\n"
     "\n"
     "Example:\n"
-    "  keelctl rollout start -f shop.yaml --prefix shop/ --percent 10 --wait -m 'raise the limit'\n"
-    "  keelctl rollout widen --prefix shop/ --percent 50 --wait\n"
-    "  keelctl rollout promote --prefix shop/\n";
+    "  keelctl rollout start -f shop.yaml --prefix config/shop/ --percent 10 --wait -m 'raise the "
+    "limit'\n"
+    "  keelctl rollout widen --prefix config/shop/ --percent 50 --wait\n"
+    "  keelctl rollout promote --prefix config/shop/\n";
 constexpr Flag kRolloutWidenFlags[] = {kRolloutPrefixFlag,   kPercentFlag,        kChosenLabelFlag,
                                        kRolloutWaitFlag,     kRolloutTimeoutFlag, kRolloutSoakFlag,
                                        kDespiteRejectionFlag};

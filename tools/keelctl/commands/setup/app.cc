@@ -7,6 +7,7 @@
 #include "base/crypto/crypt.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
+#include "keel/services.h"
 #include "net/io/url.h"
 #include "server/auth/password_hasher.h"
 #include "server/node/members/membership.h"
@@ -27,16 +28,32 @@ constexpr size_t kAppPasswordBytes = 20;
 Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
   using keel::KeyRange;
   NewRole role{.name = "app-" + name};
-  for (const std::string& prefix : SplitList(Join(flags.All("prefix"), ","))) {
-    role.reads.push_back(KeyRange::Prefix(releases::ReleaseKey(prefix)));
-    role.reads.push_back(KeyRange::Prefix(releases::CandidatePrefix(prefix)));
-    role.writes.push_back(KeyRange::Prefix(releases::kInstancesPrefix + prefix));
-    std::vector<KeyRange>& own = flags.Switch("read-only") ? role.reads : role.writes;
-    own.push_back(KeyRange::Prefix(prefix));
-    own.push_back(KeyRange::Prefix("__keel/locks/" + prefix));
+  const auto list = [&flags](const char* flag) { return SplitList(Join(flags.All(flag), ",")); };
+  std::vector<KeyRange>& data = flags.Switch("read-only") ? role.reads : role.writes;
+  for (const std::string& prefix : list("prefix")) {
+    data.push_back(KeyRange::Prefix(prefix));
+    data.push_back(KeyRange::Prefix("__keel/locks/" + prefix));
   }
-  if (role.reads.empty())
-    return InvalidArgument("name the application's keys, as in --prefix " + name + "/");
+  for (const std::string& prefix : list("config")) {
+    KEEL_RETURN_IF_ERROR(releases::CheckConfigPrefix(prefix));
+    for (const std::string& own : list("prefix")) {
+      if (own.starts_with(prefix) || prefix.starts_with(own))
+        return InvalidArgument("--config " + prefix + " shares keys with --prefix " + own +
+                               ": use one such as config/" + name + "/");
+    }
+    for (const std::string& keys :
+         {prefix, releases::ReleaseKey(prefix), releases::CandidatePrefix(prefix)})
+      role.reads.push_back(KeyRange::Prefix(keys));
+    role.writes.push_back(KeyRange::Prefix(releases::ReportsPrefix(prefix)));
+  }
+  for (const std::string& service : list("service")) {
+    KEEL_RETURN_IF_ERROR(CheckServiceName(service));
+    role.reads.push_back(KeyRange::Prefix(kServicesPrefix));
+    role.writes.push_back(KeyRange::Prefix(kServicesPrefix + service + "/"));
+  }
+  if (role.reads.empty() && role.writes.empty())
+    return InvalidArgument("name the application's keys, as in --prefix " + name +
+                           "/ --config config/" + name + "/ --service " + name);
   return role;
 }
 
@@ -170,6 +187,11 @@ Status AddApp(CommandContext& context) {
       context.flags().Text("dir").empty() ? name : context.flags().Text("dir");
   std::error_code error;
   const std::filesystem::path file = std::filesystem::absolute(directory, error) / "keel.env";
+  const std::filesystem::path overlap = file.parent_path() / "old-password-kept";
+  if (keeps_old && std::filesystem::exists(overlap, error)) {
+    return FailedPrecondition(
+        "two passwords are valid already, and a third would end the oldest: use --drop-old first");
+  }
   NewUser user{.name = name, .role = role.name};
   KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, name, role));
   KEEL_RETURN_IF_ERROR(ChoosePassword(context, file, &user));
@@ -185,8 +207,12 @@ Status AddApp(CommandContext& context) {
     change.set_hashedpassword(EncodeBase64(user.hash));
     KEEL_RETURN_IF_ERROR(
         calls.Any<pb::AuthUserChangePasswordResponse>(method::kUserPassword, change).status());
+    std::filesystem::remove(overlap, error);
   }
-  if (keeps_old) KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
+  if (keeps_old) {
+    KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
+    KEEL_RETURN_IF_ERROR(WriteFile(overlap, ""));
+  }
   KEEL_RETURN_IF_ERROR(TryLogin(calls, user));
   PrintAdvice(context, "The user " + name + " has the role " + role.name + ". Copy " +
                            file.parent_path().string() +
@@ -256,8 +282,11 @@ ExitCode RunAppList(CommandContext& context) { return RunSetupCommand(context, L
 ExitCode RunAppRemove(CommandContext& context) { return RunSetupCommand(context, RemoveApp); }
 
 constexpr Flag kAppAddFlags[] = {
-    {"prefix", 0, FlagKind::kList, "", "the prefixes of the application's keys, such as shop/"},
+    {"prefix", 0, FlagKind::kList, "", "the prefixes of its data and locks, such as shop/"},
     {"read-only", 0, FlagKind::kSwitch, "false", "the application may not change these keys"},
+    {"config", 0, FlagKind::kList, "", "the prefixes of its live config, which it may only read"},
+    {"service", 0, FlagKind::kList, "",
+     "the services as which it registers; it can then find all services"},
     {"dir", 0, FlagKind::kText, "", "the directory for its credentials; by default its name"},
     {"new-password", 0, FlagKind::kSwitch, "false", "replace the password of an existing user"},
     {"keep-old", 0, FlagKind::kSwitch, "false",
@@ -265,21 +294,20 @@ constexpr Flag kAppAddFlags[] = {
     {"drop-old", 0, FlagKind::kSwitch, "false", "end the password that --keep-old has kept"},
 };
 constexpr std::string_view kAppAddDetails =
-    "Makes a user with a random password, and the role app-NAME for the keys, locks and live "
-    "config\n"
-    "under each prefix. It writes ca.pem and keel.env, whose variables keelctl and all libraries\n"
-    "read. If you repeat it with the same directory, it keeps the password and adds the prefixes.\n"
+    "Makes a user with a random password, and the role app-NAME for its data, config and "
+    "services.\n"
+    "It writes ca.pem and keel.env, whose variables keelctl and all libraries read. If you repeat\n"
+    "it with the same directory, it keeps the password and adds the permissions.\n"
     "\n"
-    "  keelctl app add checkout --prefix shop/\n";
+    "  keelctl app add checkout --prefix shop/ --config config/shop/ --service orders\n";
 
-const Registration kAppCommand(heading::kSetup, 40,
-                               {{"app add", "<name> --prefix <prefix> [options]",
-                                 "Gives an application a user, a role and credentials", RunAppAdd,
-                                 kAppAddDetails, kAppAddFlags},
-                                {"app list", "", "Lists the applications", RunAppList},
-                                {"app remove", "<name>",
-                                 "Deletes the user and the role of an application", RunAppRemove}},
-                               "The access of applications");
+const Registration kAppCommand(
+    heading::kSetup, 40,
+    {{"app add", "<name> [options]", "Gives an application a user, a role and credentials",
+      RunAppAdd, kAppAddDetails, kAppAddFlags},
+     {"app list", "", "Lists the applications", RunAppList},
+     {"app remove", "<name>", "Deletes the user and the role of an application", RunAppRemove}},
+    "The access of applications");
 
 }  // namespace
 }  // namespace keel::ctl

@@ -63,6 +63,10 @@ class ClusterInit {
       return {};
     }
     KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {.joins = 2}));
+    if (const std::string key = host_->FlagValue("archive-key-file"); !key.empty()) {
+      PrintAdvice(context_,
+                  "First copy " + key + " to each host, and add: -- --archive-key-file=FILE\n");
+    }
     if (flags_.IsSet("dir")) {
       PrintAdvice(
           context_,
@@ -139,7 +143,9 @@ class ClusterInit {
       PrintAdvice(context_,
                   "Restored " + state + ". " + about_ca_ +
                       (flags_.Switch("replace")
-                           ? "\nThe new cluster replaces the old one, and keeps its archive."
+                           ? "\nThe new cluster replaces the old one, and keeps its archive, which "
+                             "`keelctl settings list` names.\nIt fences old members only if they "
+                             "find it at one of their former addresses, so keep them stopped."
                            : "\nWithout --replace, this is a drill: the new cluster has no "
                              "archive, and the old one may go on.") +
                       "\nLet the other hosts join before applications write, or their writes are "
@@ -177,8 +183,11 @@ class ClusterInit {
     // Old members believe the new cluster if one of their keys has vouched for its first member.
     Result<net::tls::KeyPair> sponsor = host_->keys().ReadMemberKey();
     if (recovery_.has_value()) {
-      KEEL_ASSIGN_OR_RETURN(const auto contents, UnsealCa(old.sealed_ca, recovery_->recovery_key));
-      if (has_ca && !is_sealed(*ca)) {
+      KEEL_ASSIGN_OR_RETURN(
+          const auto contents,
+          UnsealCa(source_->sealed_ca().empty() ? old.sealed_ca : source_->sealed_ca(),
+                   recovery_->recovery_key));
+      if (has_ca && ca->key() != contents.ca().key()) {
         return FailedPrecondition(
             "this host has another CA than the backup. If you have replaced the CA since, leave "
             "out --recovery-key to keep the new one. To get that of the backup, move " +
@@ -195,7 +204,7 @@ class ClusterInit {
       KEEL_ASSIGN_OR_RETURN(keys.member.certificate,
                             net::tls::Vouch(*sponsor, "founder", keys.member.key));
     }
-    about_ca_ = is_sealed(keys.ca)
+    about_ca_ = recovery_.has_value() || is_sealed(keys.ca)
                     ? "The cluster has the CA of the backup, so its clients trust it. If you had "
                       "replaced the CA after that backup, replace it again."
                     : "The CA differs from that of the backup, so give its clients " +
@@ -270,13 +279,13 @@ class ClusterInit {
   // keeld never sees the recovery key.
   Status SaveSealedCa() {
     Calls& calls = host_->calls();
+    KEEL_ASSIGN_OR_RETURN(const auto now,
+                          calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()));
     if (recovery_.has_value()) {
       PrintAdvice(context_,
                   "The recovery key of new backups is " + flags_.Text("recovery-key") + ".\n");
       KEEL_RETURN_IF_ERROR(SetOldKeyAside());
     } else {
-      KEEL_ASSIGN_OR_RETURN(const auto now,
-                            calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()));
       if (now.is_sealed()) return {};
       KEEL_ASSIGN_OR_RETURN(const bool has_key, files_.Exists(key_path_));
       if (!has_key) {
@@ -288,6 +297,11 @@ class ClusterInit {
     KEEL_RETURN_IF_ERROR(
         AddArchiveKey(flags_.IsSet("recovery-key") ? flags_.Text("recovery-key") : key_path_));
     KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host_->keys().ReadCa());
+    // Older backups can replace this cluster only while it keeps their signer. After a restore, the
+    // signer has vouched for this host, and must not outlive it.
+    if (now.is_sealed() && backup_.empty() &&
+        UnsealCa(now.sealed_ca(), recovery_->recovery_key).ok())
+      return {};
     api::SaveCaRequest request;
     KEEL_ASSIGN_OR_RETURN(*request.mutable_sealed(), SealCa(ca, recovery_->recovery_key));
     return calls.Any<api::SaveCaResponse>(method::kSaveCa, request, {.is_idempotent = true})

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <map>
 
-#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "server/node/members/membership.h"
 #include "tools/keelctl/calls/methods.h"
@@ -25,12 +24,6 @@ Result<std::unique_ptr<Host>> OpenMember(const CommandContext& context) {
       "this host has no member in " + host->data_dir() +
       ": run the command on a host that has one, or give its --dir. If all data is lost, use "
       "`keelctl restore`");
-}
-
-Result<pb::MemberListResponse> ListMembers(Calls& calls, bool is_current) {
-  pb::MemberListRequest request;
-  request.set_linearizable(is_current);
-  return calls.Any<pb::MemberListResponse>(method::kMemberList, request, {.is_idempotent = true});
 }
 
 // ---- cluster recover ----
@@ -70,7 +63,8 @@ Status Recover(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, OpenMember(context));
   if (host->keys().IsReplica()) {
     return FailedPrecondition(
-        "a read replica lacks the key of the CA, so no host could join it. Stop keeld, run "
+        "a read replica lacks the key of the CA, so no host could join it. Recover from a voter if "
+        "`keelctl survivor` shows the same term and index for it. Otherwise stop keeld, run "
         "`keelctl "
         "snapshot save FILE --data-dir " +
         host->data_dir() +
@@ -108,25 +102,6 @@ ExitCode RunClusterRecover(CommandContext& context) {
 
 // ---- cluster move ----
 
-// With a majority of other members, only the host that has moved needs the command.
-Status TellOthers(const CommandContext& context, const Host& host,
-                  std::vector<std::string> endpoints, size_t moves) {
-  CallsOptions options = OptionsAt(context, "", host.keys().RootTls());
-  options.endpoints = std::move(endpoints);
-  const size_t moved_voters = moves - (host.keys().IsReplica() ? 1 : 0);
-  if (options.endpoints.size() <= std::max<size_t>(1, 2 * moved_voters))
-    return Unavailable("too many members have moved");
-  options.endpoints.erase(options.endpoints.begin());
-  Calls calls(options);
-  KEEL_ASSIGN_OR_RETURN(const auto list, ListMembers(calls, /*is_current=*/true));
-  const auto self = std::ranges::find(list.members(), host.member().name, &pb::Member::name);
-  if (self == list.members().end()) return NotFound("it is no member");
-  pb::MemberUpdateRequest update;
-  update.set_id(self->id());
-  update.add_peerurls(host.member().peer_url());
-  return calls.Any<pb::MemberUpdateResponse>(method::kMemberUpdate, update).status();
-}
-
 Status Move(CommandContext& context) {
   if (context.words().empty() || context.words().size() != context.arguments().before_dashes)
     return InvalidArgument("name each member that has a new address, as in a=10.0.1.1 b=10.0.1.2");
@@ -135,24 +110,22 @@ Status Move(CommandContext& context) {
   // The members of an earlier command may not have reported their addresses yet.
   KEEL_ASSIGN_OR_RETURN(auto all, node::ParseMovedMembers(host->FlagValue("moved-members")));
   for (const auto& [name, address] : moves) all[name] = address;
-  std::vector<std::string> endpoints =
-      SplitList(Trim(ReadFile(host->data_dir() + "/endpoints").value_or("")));
-  if (endpoints.empty()) endpoints = host->ReadFormerEndpoints();
   const bool has_moved = moves.contains(host->member().name);
   if (has_moved) KEEL_RETURN_IF_ERROR(host->MoveTo(moves.at(host->member().name)));
   std::vector<std::string> pairs;
   for (const auto& [name, address] : all) pairs.push_back(name + "=" + address);
   KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{"moved-members", Join(pairs, ",")}}));
   KEEL_RETURN_IF_ERROR(host->Stop());
-  const bool is_known = has_moved && TellOthers(context, *host, endpoints, moves.size()).ok();
-  KEEL_RETURN_IF_ERROR(host->Start(is_known ? Host::Until::kItServes : Host::Until::kItAnswers));
+  const bool is_alone = has_moved && moves.size() == 1;
+  KEEL_RETURN_IF_ERROR(host->Start(is_alone ? Host::Until::kItServes : Host::Until::kItAnswers));
   if (has_moved && host->keys().IsReplica()) {
     KEEL_RETURN_IF_ERROR(host->RenewCertificate().WithContext(
         "this read replica needs a certificate for its new address, so repeat the command when the "
         "voters serve"));
   }
   // A read replica answers only once it has reached the others.
-  const auto list = ListMembers(host->calls(), /*is_current=*/false);
+  const auto list = host->calls().Any<pb::MemberListResponse>(
+      method::kMemberList, pb::MemberListRequest(), {.is_idempotent = true});
   for (const auto& [name, address] : moves) {
     if (!list.ok() || std::ranges::count(list->members(), name, &pb::Member::name) > 0) continue;
     return FailedPrecondition("there is no member " + name +
@@ -160,9 +133,9 @@ Status Move(CommandContext& context) {
   }
   PrintAdvice(context, "The member " + host->member().name + " runs at " +
                            host->member().client_url() +
-                           (is_known ? ", and the others know that.\n"
-                                     : ". Run the same command on each other host; the cluster "
-                                       "serves once a majority has.\n") +
+                           (is_alone ? ", and the others know that.\n"
+                                     : ". Run the same command on each moved host; the cluster "
+                                       "serves once a majority runs.\n") +
                            "Give the new addresses to your applications and to Prometheus.\n");
   return {};
 }
@@ -179,8 +152,7 @@ constexpr std::string_view kClusterRecoverDetails =
     "refuse writes.\n";
 constexpr std::string_view kClusterMoveDetails =
     "Name all members whose addresses have changed, and run the same command on each of their\n"
-    "hosts. If they are half of the voters or more, run it on the other hosts too. It restarts\n"
-    "the member, which keeps its data and its ports.\n"
+    "hosts. It restarts the member, which keeps its data and its ports.\n"
     "\n"
     "  keelctl cluster move a=10.0.1.1 b=10.0.1.2 c=10.0.1.3\n";
 

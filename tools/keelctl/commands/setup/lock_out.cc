@@ -14,11 +14,13 @@ namespace {
 
 constexpr char kWhatItKnew[] = R"(
 The host also knew these secrets:
-  all passwords    run `keelctl app add NAME --new-password` and `keelctl user passwd` for each user
+  all passwords    repeat each `keelctl app add` with --new-password; for others, `user passwd`
   all data         change the secrets in it; `keelctl history` shows what has changed
   the backups      replace the credentials for S3, and the key of the archive if it has one
-  the CA's key     unless it was a read replica, it can pose as a member to clients that reach it:
-                   take its address out of their endpoints, and replace the CA (docs/reference/security.md)
+  the CA's key     it can pose as a member to clients that reach it: take its address out of their
+                   endpoints, and consider a new CA (docs/reference/security.md)
+
+It may also have replaced the recovery key. Run `keelctl cluster init --recovery-key FILE` with yours.
 )";
 
 Result<pb::MemberListResponse> ReadMembers(Calls& calls) {
@@ -43,7 +45,7 @@ Result<std::string> DescribeAccess(Calls& calls) {
     if (setting.is_stored())
       text += "  " + setting.name() + " = " + Printable(setting.value()) + "\n";
   }
-  text += "Users and their roles (user delete; role get shows the permissions):\n";
+  text += "Users and their roles (user delete):\n";
   KEEL_ASSIGN_OR_RETURN(const auto users, calls.Any<pb::AuthUserListResponse>(
                                               method::kUserList, pb::AuthUserListRequest()));
   for (const std::string& name : users.users()) {
@@ -52,6 +54,20 @@ Result<std::string> DescribeAccess(Calls& calls) {
     KEEL_ASSIGN_OR_RETURN(const auto user,
                           calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request));
     text += "  " + Printable(name + ": " + Join(user.roles(), ", ")) + "\n";
+  }
+  text += "Roles and their permissions (role revoke-permission):\n";
+  KEEL_ASSIGN_OR_RETURN(const auto roles, calls.Any<pb::AuthRoleListResponse>(
+                                              method::kRoleList, pb::AuthRoleListRequest()));
+  for (const std::string& name : roles.roles()) {
+    if (name == "root") continue;
+    pb::AuthRoleGetRequest request;
+    request.set_role(name);
+    KEEL_ASSIGN_OR_RETURN(const auto role,
+                          calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, request));
+    for (const authpb::Permission& held : role.perm()) {
+      text += "  " + Printable(name) + ": " + authpb::Permission::Type_Name(held.permtype()) + " " +
+              Printable(held.key()) + " to " + Printable(held.range_end()) + "\n";
+    }
   }
   return text;
 }
@@ -64,7 +80,9 @@ Status LockOut(CommandContext& context) {
   // With certificates from outside, a removal revokes nothing, and this call fails.
   KEEL_RETURN_IF_ERROR(calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()).status());
   KEEL_ASSIGN_OR_RETURN(const auto list, ReadMembers(calls));
-  const auto stolen = std::ranges::find(list.members(), name, &pb::Member::name);
+  const auto stolen = std::ranges::find_if(list.members(), [&name](const pb::Member& member) {
+    return member.name() == name || Hex(member.id(), 1) == name;
+  });
   if (stolen != list.members().end()) {
     pb::MemberRemoveRequest request;
     request.set_id(stolen->id());
@@ -77,21 +95,22 @@ Status LockOut(CommandContext& context) {
                                                            {.is_idempotent = true})
                            .status());
   KEEL_ASSIGN_OR_RETURN(const std::string access, DescribeAccess(calls));
-  PrintAdvice(context, (stolen == list.members().end()
-                            ? "There is no member " + Printable(name) +
-                                  "; check that its host is not listed below under another name."
-                            : "The member " + name +
-                                  " is removed, so its key and all join tokens no longer count.") +
-                           "\nAll clients must log in again. The host was root, so check these "
-                           "lists, and correct them with the commands in brackets.\n\n" +
-                           access + kWhatItKnew);
+  PrintAdvice(context,
+              "All clients must log in again. The host was root, so check these lists, and correct "
+              "them with the commands in brackets.\n\n" +
+                  access + kWhatItKnew);
+  if (stolen == list.members().end())
+    return NotFound("there is no member " + Printable(name) +
+                    ", so none was removed: check that its host is not in the list above");
+  PrintAdvice(context, "\nThe member " + Printable(name) +
+                           " is removed, so its key and all join tokens no longer count.\n");
   return {};
 }
 
 ExitCode RunLockOut(CommandContext& context) { return RunSetupCommand(context, LockOut); }
 
 const Registration kLockOutCommand(heading::kSetup, 27,
-                                   {{"cluster lock-out", "<member name>",
+                                   {{"cluster lock-out", "<name or id>",
                                      "Removes a stolen host, and lists what to check",
                                      RunLockOut}});
 

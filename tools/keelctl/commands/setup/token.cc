@@ -69,7 +69,7 @@ constexpr Flag kTokenCreateFlags[] = {
 };
 constexpr std::string_view kTokenCreateDetails =
     "A member has access to everything, so keep the token as secret as the password of root. It\n"
-    "also ends when a member is removed, unless a join with this token has replaced that one.\n";
+    "also ends when a member is removed or replaced.\n";
 
 const Registration kTokenCommands(
     heading::kSetup, 30,

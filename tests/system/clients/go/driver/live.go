@@ -4,11 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"os"
 
 	keel "keel/client"
 	"keel/client/liveconfig"
 	"keel/client/services"
 )
+
+func healthOf(illFile string) func() bool {
+	return func() bool {
+		_, err := os.Stat(illFile)
+		return err != nil
+	}
+}
 
 // A subscription is a config or a resolver, with the stream of its callbacks.
 type subscription struct {
@@ -63,7 +71,7 @@ func configObject(config liveconfig.Snapshot[shop]) object {
 func loadConfig(client *keel.Client, r *request) (object, error) {
 	s := newSubscription(r.Name)
 	config, err := liveconfig.Load(background, client, string(*r.Prefix), liveconfig.Options[shop]{
-		Instance: r.Instance, Labels: r.Labels, CacheDirectory: r.CacheDirectory, AllowEmpty: r.AllowEmpty,
+		Instance: r.Instance, Labels: r.Labels, CacheDirectory: r.CacheDirectory, AllowEmpty: r.AllowEmpty, IsHealthy: healthOf(r.IllFile),
 		Check: func(value shop) error {
 			s.emit("checked", value.withDefaults())
 			if value.Name == "check crashes" {
@@ -98,7 +106,7 @@ func currentConfig(r *request) object {
 }
 
 func register(client *keel.Client, r *request) (object, error) {
-	options := []services.RegisterOption{services.Labels(r.Labels)}
+	options := []services.RegisterOption{services.Labels(r.Labels), services.WhileHealthy(healthOf(r.IllFile))}
 	if r.Weight != nil {
 		options = append(options, services.Weight(*r.Weight))
 	}

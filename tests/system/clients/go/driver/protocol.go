@@ -61,6 +61,7 @@ type request struct {
 	Labels           map[string]string
 	CacheDirectory   string `json:"cache_directory"`
 	AllowEmpty       bool   `json:"allow_empty"`
+	IllFile          string `json:"ill_file"`
 	Reject           *int64
 
 	Service, Address string

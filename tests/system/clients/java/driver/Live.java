@@ -62,6 +62,7 @@ final class Live {
     if (request.path("allow_empty").asBoolean()) {
       options.allowEmpty();
     }
+    options.whileHealthy(() -> isHealthy(request));
     loaded.complete(LiveConfig.load(client, request.get("prefix").asText(), options));
     return loaded.join();
   }
@@ -70,7 +71,12 @@ final class Live {
     var instance =
         new ServiceInstance(
             request.get("address").asText(), request.path("weight").asInt(1), labels(request));
-    return Registration.start(client, request.get("service").asText(), instance);
+    return Registration.start(
+        client, request.get("service").asText(), instance, () -> isHealthy(request));
+  }
+
+  private static boolean isHealthy(JsonNode request) {
+    return !request.has("ill_file") || !Path.of(request.get("ill_file").asText()).toFile().exists();
   }
 
   static Resolver resolve(KeelClient client, JsonNode request) {

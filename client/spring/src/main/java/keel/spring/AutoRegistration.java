@@ -113,7 +113,7 @@ final class AutoRegistration
     if (registry.wasAccepted(registration)) {
       LOG.info("Registered {} as an instance of {}", address, service);
     } else {
-      LOG.warn("{} becomes an instance of {} as soon as the cluster answers", address, service);
+      LOG.warn("{} joins {} once its health is UP and the cluster answers", address, service);
     }
     context.publishEvent(new InstanceRegisteredEvent<>(this, registration));
   }

@@ -179,6 +179,7 @@ public final class KeelConfig
         PropertySet first =
             each.load(
                 keel,
+                () -> ApplicationHealth.isUp(context),
                 next -> {
                   if (Thread.currentThread() == starter) {
                     check.check(each, next, baseline);

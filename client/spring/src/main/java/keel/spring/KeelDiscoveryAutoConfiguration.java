@@ -30,8 +30,8 @@ public class KeelDiscoveryAutoConfiguration {
   }
 
   @Bean
-  KeelServiceRegistry keelServiceRegistry(KeelConnection connection) {
-    return new KeelServiceRegistry(connection.client());
+  KeelServiceRegistry keelServiceRegistry(KeelConnection connection, ApplicationContext context) {
+    return new KeelServiceRegistry(connection.client(), () -> ApplicationHealth.isUp(context));
   }
 
   @Configuration(proxyBeanMethods = false)

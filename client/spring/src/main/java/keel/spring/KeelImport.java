@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.SortedMap;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import keel.client.KeelClient;
@@ -81,9 +82,9 @@ final class KeelImport {
    * Loads the config with the complete check, and returns its first properties. After {@link
    * #follow}, the check is called for each change, and must apply the version that it accepts.
    */
-  PropertySet load(KeelClient keel, Consumer<PropertySet> check) {
+  PropertySet load(KeelClient keel, BooleanSupplier isUp, Consumer<PropertySet> check) {
     ConfigOptions<RawConfig> options =
-        newOptions(check).checkEachChange().needsRestart(() -> needsRestart);
+        newOptions(check).checkEachChange().needsRestart(() -> needsRestart).whileHealthy(isUp);
     // The preview may have waited for the cluster already.
     if (hasFoundOutage) {
       options.startTimeout(SECOND_WAIT);

@@ -36,7 +36,7 @@ public final class KeelLocationResolver implements ConfigDataLocationResolver<Ke
       }
       if (prefix.isEmpty() || prefix.startsWith("//") || !part.hasPrefix(SCHEME)) {
         throw new IllegalArgumentException(
-            "invalid import \"%s\": want a prefix, as in keel:shop/, and the address in keel.endpoints"
+            "invalid import \"%s\": want a prefix, as in keel:config/shop/, and the address in keel.endpoints"
                 .formatted(part));
       }
       resources.add(

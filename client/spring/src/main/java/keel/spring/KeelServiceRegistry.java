@@ -3,6 +3,7 @@ package keel.spring;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BooleanSupplier;
 import keel.client.KeelClient;
 import keel.client.services.ServiceInstance;
 import org.springframework.cloud.client.serviceregistry.Registration;
@@ -13,10 +14,12 @@ final class KeelServiceRegistry implements ServiceRegistry<Registration> {
   private static final String UP = "UP";
 
   private final KeelClient client;
+  private final BooleanSupplier isUp;
   private final Map<String, keel.client.services.Registration> open = new ConcurrentHashMap<>();
 
-  KeelServiceRegistry(KeelClient client) {
+  KeelServiceRegistry(KeelClient client, BooleanSupplier isUp) {
     this.client = client;
+    this.isUp = isUp;
   }
 
   @Override
@@ -32,7 +35,8 @@ final class KeelServiceRegistry implements ServiceRegistry<Registration> {
     var old =
         open.put(
             nameOf(registration),
-            keel.client.services.Registration.start(client, registration.getServiceId(), instance));
+            keel.client.services.Registration.start(
+                client, registration.getServiceId(), instance, isUp));
     if (old != null) {
       old.close();
     }

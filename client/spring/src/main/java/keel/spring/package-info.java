@@ -1,6 +1,6 @@
 /**
  * Keel's starter for Spring Boot. An application needs no code: it sets {@code
- * spring.config.import=keel:shop/}, and gets live config, a registration and a {@code
+ * spring.config.import=keel:config/shop/}, and gets live config, a registration and a {@code
  * DiscoveryClient}.
  *
  * <p>Config is loaded twice. {@link keel.spring.KeelLoader} previews it before Spring knows any

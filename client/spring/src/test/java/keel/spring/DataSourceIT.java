@@ -1,12 +1,14 @@
 package keel.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Path;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.util.List;
 import javax.sql.DataSource;
@@ -48,6 +50,10 @@ class DataSourceIT {
       return arguments -> pool.getConnection().close();
     }
   }
+
+  @EnableAutoConfiguration
+  @Import(Shop.class)
+  static class ConnectsOnFirstUse {}
 
   @BeforeAll
   static void start(@TempDir Path folder) throws IOException {
@@ -97,6 +103,35 @@ class DataSourceIT {
     try (var app = run("a/")) {
       assertTrue(member.awaitRejection("a/", candidate).startsWith("the last start failed"));
       assertEquals("jdbc:h2:mem:a", findUrl(app));
+    }
+  }
+
+  @Test
+  void aUrlThatWasAppliedDirectlyFailsOnlyOneStart() throws Exception {
+    member.write("c/", "greeting=hello", URL + "jdbc:h2:mem:c");
+    try (var app = run("c/")) {
+      member.write("c/", "greeting=hello", URL + "jdbc:nonsense");
+      Member.await(() -> member.report("c/").has("needs_restart"));
+      assertEquals("jdbc:h2:mem:c", findUrl(app));
+    }
+    assertThrows(RuntimeException.class, () -> run("c/"));
+    try (var app = run("c/")) {
+      assertEquals("jdbc:h2:mem:c", findUrl(app));
+    }
+  }
+
+  @Test
+  void anApplicationWhoseHealthIsDownReportsNothing() throws Exception {
+    String url = "jdbc:h2:mem:late;DB_CLOSE_DELAY=-1";
+    member.write("d/", "greeting=hello", URL + url + ";IFEXISTS=TRUE");
+    String[] properties = {
+      "spring.config.import=keel:d/", "spring.main.web-application-type=servlet", "server.port=0"
+    };
+    try (var app = member.run(ConnectsOnFirstUse.class, properties)) {
+      assertFalse(ApplicationHealth.isUp(app));
+      assertTrue(member.report("d/").isMissingNode());
+      DriverManager.getConnection(url, "sa", "").close();
+      member.awaitVersion("d/", app.getBean(KeelConfig.class).status().get(0).version());
     }
   }
 

@@ -6,6 +6,7 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import keel.client.errors.KeelException;
@@ -30,6 +31,7 @@ public final class ConfigOptions<T> {
   Consumer<? super T> check = value -> {};
   Consumer<? super ConfigVersion<T>> onChange = version -> {};
   Supplier<? extends Collection<String>> needsRestart = List::of;
+  BooleanSupplier isHealthy = () -> true;
   String instance;
   Map<String, String> labels;
   Path cacheDirectory;
@@ -103,6 +105,12 @@ public final class ConfigOptions<T> {
    */
   public ConfigOptions<T> cacheDirectory(Path directory) {
     this.cacheDirectory = Objects.requireNonNull(directory);
+    return this;
+  }
+
+  /** Reports the version only while this is true, which is asked every few seconds. */
+  public ConfigOptions<T> whileHealthy(BooleanSupplier isHealthy) {
+    this.isHealthy = Objects.requireNonNull(isHealthy);
     return this;
   }
 

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -34,7 +35,7 @@ import org.slf4j.LoggerFactory;
  * <pre>{@code
  * record Shop(String greeting, int limit) {}
  *
- * LiveConfig<Shop> config = LiveConfig.load(keel, "shop/", Shop.class);
+ * LiveConfig<Shop> config = LiveConfig.load(keel, "config/shop/", Shop.class);
  * Shop shop = config.current().value();  // Take it once for each request.
  * }</pre>
  *
@@ -57,6 +58,7 @@ public final class LiveConfig<T> implements AutoCloseable {
   private final Identity identity;
   private final Consumer<? super ConfigVersion<T>> onChange;
   private final Supplier<? extends Collection<String>> needsRestart;
+  private final BooleanSupplier isHealthy;
   private final boolean checksEachChange;
   private final LastGood lastGood;
   private final Worker worker;
@@ -75,7 +77,7 @@ public final class LiveConfig<T> implements AutoCloseable {
   private LiveConfig(KeelClient keel, String prefix, ConfigOptions<T> options) {
     if (!prefix.endsWith("/")) {
       throw new KeelException.InvalidArgument(
-          "invalid prefix \"" + prefix + "\" of a config: it must end in /, as in shop/");
+          "invalid prefix \"" + prefix + "\" of a config: it must end in /, as in config/shop/");
     }
     // A config that contains its own reports would change with each of them.
     if (prefix.startsWith("__keel/")) {
@@ -87,6 +89,7 @@ public final class LiveConfig<T> implements AutoCloseable {
     identity = Identity.of(options, System.getenv());
     onChange = options.onChange;
     needsRestart = options.needsRestart;
+    isHealthy = options.isHealthy;
     checksEachChange = options.checksEachChange;
     lastGood = new LastGood(new CacheFile(options.cacheDirectory, "config", prefix));
     worker = new Worker("the config " + prefix);
@@ -134,7 +137,8 @@ public final class LiveConfig<T> implements AutoCloseable {
               keel,
               "the report under " + INSTANCES + prefix,
               lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
-              reportText);
+              reportText,
+              isHealthy);
     }
   }
 
@@ -256,7 +260,10 @@ public final class LiveConfig<T> implements AutoCloseable {
     lastGood.retry();
     Optional<Offer> chosen = choose(reading.offers());
     if (chosen.isPresent()) {
-      lastGood.remember(chosen.get());
+      // Until a start has tried its settings, a version must not replace the last good one.
+      if (chosen.get().isCandidate() || needsRestart.get().isEmpty()) {
+        lastGood.remember(chosen.get());
+      }
       accept(chosen.get(), false).ifPresent(this::adopt);
     } else if (current.isCandidate()) {
       // The candidate was acceptable, so it is no longer on offer.

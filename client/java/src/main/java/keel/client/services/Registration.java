@@ -1,5 +1,6 @@
 package keel.client.services;
 
+import java.util.function.BooleanSupplier;
 import keel.client.KeelClient;
 import keel.client.errors.KeelException;
 import keel.client.internal.live.FirstContact;
@@ -31,11 +32,16 @@ public final class Registration implements AutoCloseable {
    * for three seconds, the call returns, and the registration goes on in the background.
    */
   public static Registration start(KeelClient keel, String service, ServiceInstance instance) {
+    return start(keel, service, instance, () -> true);
+  }
+
+  /** Lists the instance only while {@code isHealthy} is true, which is asked every few seconds. */
+  public static Registration start(
+      KeelClient keel, String service, ServiceInstance instance, BooleanSupplier isHealthy) {
     String name = Layout.prefixOf(service) + instance.address();
     boolean isReachable = isReachable(keel, name);
-    var key =
-        new KeptKey(
-            keel, "the registration " + name, lease -> name, Layout.encode(instance).toString());
+    String value = Layout.encode(instance).toString();
+    var key = new KeptKey(keel, "the registration " + name, lease -> name, value, isHealthy);
     try {
       if (isReachable) {
         key.awaitFirstPut(FirstContact.CALL_TIMEOUT);
@@ -47,7 +53,7 @@ public final class Registration implements AutoCloseable {
     return new Registration(key);
   }
 
-  /** Returns whether the cluster has accepted the first attempt that has reached it. */
+  /** Returns whether the cluster has ever listed the instance. */
   public boolean wasAccepted() {
     return key.wasPut();
   }

@@ -5,6 +5,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 import java.util.function.LongFunction;
 import keel.client.Event;
 import keel.client.Expiry;
@@ -26,22 +28,31 @@ public final class KeptKey implements AutoCloseable {
   private static final Duration TTL = Duration.ofSeconds(10);
   // This also limits the time for which a close waits for the revocation.
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(3);
+  private static final Duration HEALTH_INTERVAL = Duration.ofSeconds(3);
   private static final Duration DENIED_PAUSE = Duration.ofSeconds(30);
 
   private final KeelClient keel;
   private final String subject;
   private final LongFunction<String> keyOfLease;
+  private final BooleanSupplier health;
   private final Worker worker;
   private final CompletableFuture<KeelException> firstPut = new CompletableFuture<>();
   private volatile String value;
+  private volatile boolean wasPut;
 
   // Only the worker uses the following fields. The key may still hang on an earlier lease.
   private Lease lease;
   private Lease leaseOfKey;
   private boolean hasWarned;
 
-  /** Begins to put the key, whose name may depend on the id of its lease. */
-  public KeptKey(KeelClient keel, String subject, LongFunction<String> keyOfLease, String value) {
+  /** Keeps the key while {@code health} is true. Its name may depend on the id of its lease. */
+  public KeptKey(
+      KeelClient keel,
+      String subject,
+      LongFunction<String> keyOfLease,
+      String value,
+      BooleanSupplier health) {
+    this.health = health;
     this.keel = keel.withTimeout(CALL_TIMEOUT);
     this.subject = subject;
     this.keyOfLease = keyOfLease;
@@ -74,9 +85,9 @@ public final class KeptKey implements AutoCloseable {
     }
   }
 
-  /** Returns whether the first put has succeeded. */
+  /** Returns whether a put has succeeded. */
   public boolean wasPut() {
-    return firstPut.isDone() && firstPut.join() == null;
+    return wasPut;
   }
 
   /** Revokes the lease, and so deletes the key. */
@@ -88,6 +99,12 @@ public final class KeptKey implements AutoCloseable {
   private void runRound() {
     worker.clearWakeups();
     String written = value;
+    if (!isHealthy()) {
+      withdraw();
+      firstPut.complete(null);
+      worker.await(HEALTH_INTERVAL);
+      return;
+    }
     long revision;
     try {
       revision = put(written);
@@ -103,9 +120,16 @@ public final class KeptKey implements AutoCloseable {
       worker.await(DENIED_PAUSE);
       return;
     }
+    wasPut = true;
     firstPut.complete(null);
     worker.noteSuccess();
     awaitLoss(written, revision);
+  }
+
+  private boolean isHealthy() {
+    var is = new AtomicBoolean();
+    worker.callProgram(() -> is.set(health.getAsBoolean()));
+    return is.get();
   }
 
   private long put(String written) {
@@ -138,7 +162,9 @@ public final class KeptKey implements AutoCloseable {
             .whenComplete((unused, error) -> isGone.complete(null));
       }
       while (!isGone.isDone() && lease.isAlive() && written.equals(value)) {
-        worker.await(TTL);
+        if (!worker.await(HEALTH_INTERVAL) && !isHealthy()) {
+          return;
+        }
       }
     }
   }
@@ -155,11 +181,17 @@ public final class KeptKey implements AutoCloseable {
 
   private void revoke() {
     firstPut.complete(new KeelException.Closed("the client is closed"));
+    withdraw();
+  }
+
+  private void withdraw() {
     if (leaseOfKey != null) {
       leaseOfKey.close();
     }
     if (lease != null) {
       lease.close();
     }
+    lease = null;
+    leaseOfKey = null;
   }
 }

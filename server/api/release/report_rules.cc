@@ -1,19 +1,23 @@
-#include "server/api/limits/report_limit.h"
+#include "server/api/release/report_rules.h"
+
+#include <algorithm>
+#include <cstring>
 
 #include "api/releases/records.h"
 #include "kv/command/txn.h"
+#include "server/api/release/config_reader.h"
 
 namespace keel::server_api {
 
 namespace {
 
 constexpr size_t kReportBytesMax = 8 << 10;
-constexpr size_t kReportsMax = 10'000;
+constexpr uint64_t kReportsMax = 10'000;
 
 // Returns nothing if a wider permission covers the key too.
 std::optional<kv::KeyRange> FindReportPermission(const kv::AuthState& auth, const std::string& name,
                                                  const std::string& key) {
-  if (!key.starts_with(releases::kInstancesPrefix) || auth.IsRoot(name)) return std::nullopt;
+  if (auth.IsRoot(name)) return std::nullopt;
   const auto user = auth.users().find(name);
   if (user == auth.users().end()) return std::nullopt;
   std::optional<kv::KeyRange> found;
@@ -35,11 +39,15 @@ Result<std::optional<ReportWrite>> FindReport(const kv::Command& command,
   std::optional<ReportWrite> report;
   bool is_valid = true;
   const auto check = [&](const std::string& key, const kv::PutOp* put) {
+    if (!key.starts_with(releases::kInstancesPrefix) ||
+        auth.CheckKeys(command.origin, {.begin = key}, kv::AuthState::Access::kWrite) ==
+            kv::KvError::kPermissionDenied)
+      return;
     const auto permitted = FindReportPermission(auth, command.origin.user, key);
-    if (!permitted.has_value()) return;
-    is_valid &= !report.has_value() && put != nullptr && !put->lease.IsNone() &&
-                key.size() + put->value.size() <= kReportBytesMax;
-    report = {.key = key, .permitted = *permitted};
+    const bool is_small =
+        put != nullptr && !put->lease.IsNone() && key.size() + put->value.size() <= kReportBytesMax;
+    if (permitted.has_value()) is_valid &= is_small && !report.has_value();
+    if (!report.has_value()) report = {.key = key, .permitted = permitted};
   };
   if (const auto* put = std::get_if<kv::PutOp>(&command.operation)) check(put->key, put);
   if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) {
@@ -54,16 +62,22 @@ Result<std::optional<ReportWrite>> FindReport(const kv::Command& command,
       "and of at most 8 KiB");
 }
 
-Status CheckRoomFor(const ReportWrite& report, const kv::ReadView& view) {
+Status CheckNewReport(const ReportWrite& report, const kv::ReadView& view, uint64_t quota_bytes) {
   KEEL_ASSIGN_OR_RETURN(const auto old,
                         view.Get(report.key, view.revision(), /*with_value=*/false));
   if (old.has_value()) return {};
-  const auto cursor =
-      view.Walk(report.permitted, view.revision(), kv::Direction::kForward, /*fill_cache=*/true);
-  for (size_t count = 0; count < kReportsMax; ++count) {
-    if (!cursor->Next()) return cursor->status();
-  }
-  return ResourceExhausted("the application has 10,000 reports under __keel/instances/ already");
+  const std::string name = report.key.substr(std::strlen(releases::kInstancesPrefix));
+  if (const size_t at = name.rfind("/@"); at != std::string::npos)
+    KEEL_RETURN_IF_ERROR(CheckNoTableIn(view, name.substr(0, at + 1)));
+  if (!report.permitted.has_value()) return {};
+  const kv::RangeRequest all{.keys = *report.permitted, .count_only = true};
+  kv::RangeReader reader(view, all, 0);
+  while (reader.Next() != kv::RangeReader::Step::kEnd) continue;
+  const uint64_t count_max =
+      quota_bytes == 0 ? kReportsMax : std::min(kReportsMax, quota_bytes / 8 / kReportBytesMax);
+  if (reader.count() < count_max) return reader.status();
+  return ResourceExhausted("the application has " + std::to_string(count_max) +
+                           " reports under __keel/instances/ already");
 }
 
 }  // namespace keel::server_api

@@ -69,6 +69,11 @@ Result<Outcome> Store::Promote(const PromoteOp& op) {
 // Without logins every client is root, so the note tells the operator from the applications.
 bool Store::IsRefusedAsReadOnly(const Command& command) const {
   if (settings_->NumberOr(Setting::kReadOnly, 0) == 0) return false;
+  // Instances must stay listed, or their callers would fail.
+  const auto* const put = std::get_if<PutOp>(&command.operation);
+  if (put != nullptr && !put->lease.IsNone() &&
+      (put->key.starts_with("services/") || put->key.starts_with("__keel/instances/")))
+    return false;
   return WritesKeys(command.operation) && !(command.origin.note.starts_with("recovery") &&
                                             auth_->CheckRoot(command.origin) == KvError::kNone);
 }

@@ -20,11 +20,12 @@ def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
     keelctl("token", "create", fails="permission denied", **app)
     keelctl("get", "shop/k", f"--endpoints={a.endpoint}", f"--cacert={a.folder}/ca.pem", fails="user name is empty")
     a.ctl("auth", "disable", fails="always needs logins")
-    assert a.add_app("shop", "--prefix=other/", "--read-only") == app
+    a.ctl("app", "add", "shop", "--prefix=other/", f"--dir={site.folder}/shop", fails="also has a permission for")
+    assert a.add_app("shop", "--prefix=shop/,other/", "--read-only") == app
     keelctl("get", "other/k", **app)
     keelctl("put", "other/k", "v", fails="permission denied", **app)
-    a.ctl("app", "add", "shop", "--prefix=shop/", f"--dir={site.folder}/elsewhere", fails="--new-password")
-    keelctl("get", "shop/k", **a.add_app("shop", "--prefix=shop/", "--new-password"))
+    a.ctl("app", "add", "shop", "--prefix=shop/,other/", f"--dir={site.folder}/elsewhere", fails="--new-password")
+    keelctl("get", "shop/k", **a.add_app("shop", "--prefix=shop/,other/", "--new-password"))
     keelctl("get", "shop/k", fails="authentication failed", **app)
     secrets = [site.folder / "shop/keel.env", a.folder / "root.pem", *a.folder.rglob("*.key")]
     assert [path.stat().st_mode & 0o077 for path in secrets] == [0] * 5
@@ -32,9 +33,9 @@ def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
     a.ctl("user", "grant-role", "shop", "root")
     a.ctl(*again, fails="has the role root")
     a.ctl("user", "delete", "shop")
-    a.ctl(*again, fails="left from an earlier user")
+    a.ctl(*again, fails="also has a permission")
     a.ctl("user", "add", "shop:pw")
-    a.ctl(*again, fails="left from an earlier user")
+    a.ctl(*again, fails="also has a permission")
     a.ctl(*again, "--prefix=shop/,other/")
 
 

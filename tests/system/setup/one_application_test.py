@@ -77,6 +77,8 @@ def test_orders_config_and_services_outlast_a_release_a_restore_and_a_promotion(
     check_application(restored, app, "2", orders=3)
 
     standby.init()
+    standby.ctl("history", "keep", "stale/", "--for=1d")
+    restored.ctl("settings", "set", "archive-retention", "1h")
     source = [f"--from-{flag}={restored.folder}/{name}.pem" for flag, name in (("cacert", "ca"), ("cert", "root"), ("key", "root"))]
     with running("standby", "follow", f"--from=https://{restored.endpoint}", *source, f"--work-dir={site.folder}/work", **as_root(standby)):
         wait_for("the standby has the rule", lambda: CONFIG in standby.ctl("history", "keep"))
@@ -84,5 +86,7 @@ def test_orders_config_and_services_outlast_a_release_a_restore_and_a_promotion(
         wait_for("it follows the rules", lambda: "later/" in standby.ctl("history", "keep"))
         restored.kill()
         standby.ctl("standby", "promote")
-    assert any(each["name"] == "max-key-bytes" and each["value"] == "2000" for each in json.loads(standby.ctl("settings", "list", "-w=json")))
+    settings = {each["name"]: each["value"] for each in json.loads(standby.ctl("settings", "list", "-w=json"))}
+    assert settings["max-key-bytes"] == "2000" and settings["archive-retention"] != "1h"
+    assert "stale/" not in standby.ctl("history", "keep")
     check_application(standby, app, "2", orders=4)

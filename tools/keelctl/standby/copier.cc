@@ -8,6 +8,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/standby/rule_copier.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -210,7 +211,8 @@ Status Copier::TryRound(Round round) {
 
 // The data matters more, so a failure does not stop the copy.
 void Copier::CopyRules() {
-  const Result<bool> has_changed = rules_.Copy(source_.calls(), *target_);
+  const Result<bool> has_changed = ctl::CopyRules(source_.calls(), *target_);
+  if (HasMessage(has_changed.status(), kv::KvError::kFenced)) return;
   // The size of the parts follows a setting.
   if (has_changed.value_or(true)) is_resumed_ = false;
   const std::string failure = has_changed.ok() ? "" : DescribeFailure(has_changed.status());

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "api/keel/standby.pb.h"
-#include "tools/keelctl/standby/rule_copier.h"
 #include "tools/keelctl/standby/source.h"
 
 namespace keel::ctl {
@@ -62,7 +61,6 @@ class Copier {
   Terminal& terminal_;
   const Options options_;
   std::unique_ptr<Calls> target_;
-  RuleCopier rules_;
   std::string rules_failure_;  // the last one that was shown
   bool has_begun_ = false;     // both sides have answered
   uint64_t standby_id_ = 0;    // the target's id, once it has been a standby

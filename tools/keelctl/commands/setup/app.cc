@@ -44,7 +44,7 @@ Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
     for (const std::string& keys :
          {prefix, releases::ReleaseKey(prefix), releases::CandidatePrefix(prefix)})
       role.reads.push_back(KeyRange::Prefix(keys));
-    role.writes.push_back(KeyRange::Prefix(releases::ReportsPrefix(prefix)));
+    role.writes.push_back(KeyRange::Prefix(releases::kInstancesPrefix + prefix));
   }
   for (const std::string& service : list("service")) {
     KEEL_RETURN_IF_ERROR(CheckServiceName(service));
@@ -100,8 +100,8 @@ Status TryLogin(Calls& calls, const NewUser& user) {
       .status();
 }
 
-// An interrupted run leaves a role that grants nothing beyond the request.
-Status CheckLeftRole(Calls& calls, const NewRole& role) {
+// An earlier run, or a thief, may have given the role more than this request names.
+Status CheckRole(Calls& calls, const NewRole& role) {
   pb::AuthRoleGetRequest request;
   request.set_role(role.name);
   const auto found = calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, request);
@@ -113,9 +113,10 @@ Status CheckLeftRole(Calls& calls, const NewRole& role) {
     };
     if (std::ranges::any_of(role.reads, is_same) || std::ranges::any_of(role.writes, is_same))
       continue;
-    return FailedPrecondition("the role " + role.name +
-                              " is left from an earlier user: run `keelctl role delete " +
-                              ShellQuote(role.name) + "` first");
+    return FailedPrecondition("the role " + role.name + " also has a permission for " +
+                              Printable(permission.key()) +
+                              ": name all keys of the application, or take it away with `keelctl "
+                              "role revoke-permission`");
   }
   return {};
 }
@@ -126,7 +127,7 @@ Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& 
   request.set_name(user);
   const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request);
   if (found.status().message().find("user name not found") != std::string::npos)
-    return CheckLeftRole(calls, role);
+    return CheckRole(calls, role);
   KEEL_RETURN_IF_ERROR(found.status());
   for (const std::string& held : found->roles()) {
     if (held == role.name) continue;
@@ -134,7 +135,7 @@ Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& 
         "the user " + user + " exists, and has the role " + held +
         ": choose another name, or manage this user with `keelctl user` and `keelctl role`");
   }
-  return found->roles().empty() ? CheckLeftRole(calls, role) : Status();
+  return CheckRole(calls, role);
 }
 
 // Keeps the password of an existing user, unless the operator wants a new one.

@@ -149,7 +149,7 @@ class DiscoveryIT {
         assertEquals(1, discovery.getInstances("old").size());
         Member.await(() -> countResolvers() <= KeelDiscoveryClient.EMPTY_RESOLVERS_MAX + 1);
 
-        var registry = new KeelServiceRegistry(connection.client());
+        var registry = new KeelServiceRegistry(connection.client(), () -> true);
         var own = new KeelRegistration();
         own.setServiceId("own");
         own.setHost("c");

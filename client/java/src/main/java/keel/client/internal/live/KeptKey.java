@@ -44,6 +44,7 @@ public final class KeptKey implements AutoCloseable {
   private Lease lease;
   private Lease leaseOfKey;
   private boolean hasWarned;
+  private boolean hasHealthFailed;
 
   /** Keeps the key while {@code health} is true. Its name may depend on the id of its lease. */
   public KeptKey(
@@ -128,7 +129,22 @@ public final class KeptKey implements AutoCloseable {
 
   private boolean isHealthy() {
     var is = new AtomicBoolean();
-    worker.callProgram(() -> is.set(health.getAsBoolean()));
+    // A function that hangs must not keep the key.
+    var answer = new CompletableFuture<Void>().orTimeout(TTL.toSeconds(), TimeUnit.SECONDS);
+    if (lease != null) {
+      Runnable revoke = lease::close;
+      answer.exceptionallyAsync(
+          unused -> {
+            revoke.run();
+            return null;
+          });
+    }
+    Throwable failure = worker.callProgram(() -> is.set(health.getAsBoolean()));
+    answer.complete(null);
+    if (failure != null && !hasHealthFailed) {
+      LOG.warn("The health function of {} has failed", subject, failure);
+    }
+    hasHealthFailed = failure != null;
     return is.get();
   }
 

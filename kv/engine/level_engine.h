@@ -40,7 +40,7 @@ struct LevelOptions {
   // Runs all background work on the writer's thread, after each write.
   bool deterministic = false;
   size_t cache_bytes = size_t{16} << 20;
-  size_t write_buffer_bytes = size_t{16} << 20;
+  size_t write_buffer_bytes = size_t{32} << 20;
   size_t sstable_bytes = size_t{4} << 20;
   size_t sync_every_bytes = size_t{1536} << 10;
   size_t small_batch_records_max = 16;

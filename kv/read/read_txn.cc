@@ -47,6 +47,7 @@ TxnReader::TxnReader(const ReadView& view, const TxnOp& txn, uint64_t bytes_max)
 }
 
 Result<size_t> TxnReader::Step() {
+  has_started_gets_ = false;
   OpenTxn& open = open_.back();
   if (open.result.succeeded && open.next_compare < open.txn->compares.size()) {
     return StepCompare(&open);
@@ -55,6 +56,13 @@ Result<size_t> TxnReader::Step() {
   if (open.result.results.size() == branch.size()) {
     Close();
     return size_t{0};
+  }
+  if (open.started_count == open.result.results.size()) {
+    const size_t count = std::min(kRowsAheadMax, branch.size() - open.started_count);
+    has_started_gets_ =
+        count > 1 && StartGets(std::span(branch).subspan(open.started_count, count));
+    open.started_count += count;
+    if (has_started_gets_) return size_t{0};
   }
   const RequestOp& op = branch[open.result.results.size()];
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
@@ -65,6 +73,24 @@ Result<size_t> TxnReader::Step() {
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
   return StepRange(*range, &open);
+}
+
+bool TxnReader::StartGets(std::span<const RequestOp> ops) const {
+  bool is_cached = true;
+  const auto start = [&](const KeyRange& keys, const auto& get) {
+    const Revision at = get.revision.IsNone() ? view_.revision() : get.revision;
+    // With a limited effort, the caller must not even wait for a search.
+    if (!keys.IsSingle() || get.count_only || get.effort != ReadEffort::kWait ||
+        view_.CheckRevision(at) != KvError::kNone)
+      return;
+    is_cached &= view_.Get(keys.begin, at, true, ReadEffort::kSearch).ok();
+  };
+  for (const RequestOp& op : ops) {
+    if (const auto* query = std::get_if<QueryOp>(&op)) start(query->range(), *query);
+    const auto* const range = std::get_if<RangeRequest>(&op);
+    if (range != nullptr && !range->keys_only) start(range->keys, *range);
+  }
+  return !is_cached;
 }
 
 Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
@@ -100,7 +126,7 @@ Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) 
 }
 
 Result<size_t> TxnReader::StepQuery(const QueryOp& query, OpenTxn* open) {
-  if (!query_.has_value()) query_.emplace(view_, query);
+  if (!query_.has_value()) query_.emplace(view_, query, OwnWrites(), ReadEffort::kSearch);
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
   if (result_bytes_ + query_->result_bytes() > bytes_max_) {
     Refuse({.error = KvError::kAnswerTooLarge});

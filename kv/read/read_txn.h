@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "base/result.h"
@@ -58,6 +59,10 @@ class TxnReader {
   // Handles at most one key, and returns the number of bytes that it has read. Requires !done().
   [[nodiscard]] Result<size_t> Step();
   [[nodiscard]] bool done() const { return open_.empty(); }
+  // Returns whether the last step has only started reads of the disk.
+  [[nodiscard]] bool awaits_disk() const {
+    return has_started_gets_ || (query_.has_value() && query_->awaits_disk());
+  }
   // Requires done().
   [[nodiscard]] Outcome TakeOutcome() { return std::move(outcome_); }
   [[nodiscard]] size_t held_bytes() const {
@@ -71,9 +76,12 @@ class TxnReader {
   struct OpenTxn {
     const TxnOp* txn = nullptr;
     size_t next_compare = 0;
+    size_t started_count = 0;  // the operations whose reads of the disk have been started
     TxnResult result = {.succeeded = true, .results = {}};
   };
 
+  // Returns whether any of the gets among the operations is not cached.
+  [[nodiscard]] bool StartGets(std::span<const RequestOp> ops) const;
   [[nodiscard]] Result<size_t> StepCompare(OpenTxn* open);
   [[nodiscard]] Result<size_t> StepRange(const RangeRequest& request, OpenTxn* open);
   [[nodiscard]] Result<size_t> StepQuery(const QueryOp& query, OpenTxn* open);
@@ -89,6 +97,7 @@ class TxnReader {
   // Totals of the finished ranges and queries.
   uint64_t result_bytes_ = 0;
   size_t held_bytes_ = 0;
+  bool has_started_gets_ = false;
   Outcome outcome_;
 };
 

@@ -21,6 +21,7 @@ class Preview {
   // Plans one write, or reads one row. Returns the cost of that in bytes. Requires !done().
   [[nodiscard]] Result<size_t> Step();
   [[nodiscard]] bool done() const { return done_; }
+  [[nodiscard]] static bool awaits_disk() { return false; }
   // Requires done().
   [[nodiscard]] Outcome TakeOutcome();
   [[nodiscard]] size_t held_bytes() const { return applier_.plan().spent_bytes(); }

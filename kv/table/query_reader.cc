@@ -154,12 +154,14 @@ Result<size_t> QueryReader::Begin() {
 }
 
 Result<size_t> QueryReader::Step() {
+  if (std::exchange(awaits_disk_, false)) return TakeCurrent();
   if (!std::exchange(has_begun_, true)) {
     KEEL_ASSIGN_OR_RETURN(const size_t cost_bytes, Begin());
     if (done_ || query_.count_only) return cost_bytes;
   }
   if (cursor_ == nullptr && !ranges_.empty()) {
-    cursor_ = source_.Walk(ranges_.back(), at_,
+    walked_ = std::move(ranges_.back());
+    cursor_ = source_.Walk(walked_, at_,
                            query_.reverse ? Direction::kBackward : Direction::kForward, true);
     cursor_->AllowPauses();
     ranges_.pop_back();
@@ -186,7 +188,10 @@ Result<size_t> QueryReader::TakeCurrent() {
   if (index_ == nullptr) {
     KEEL_ASSIGN_OR_RETURN(row, cursor_->ToKeyValue(!is_full && NeedsValue(key)));
   } else if (is_own || (!is_full && !query_.count_only)) {
-    KEEL_ASSIGN_OR_RETURN(row, source_.Get(key, at_, !is_full && NeedsValue(key)));
+    const ReadEffort effort = count_ < started_count_ ? ReadEffort::kWait : effort_;
+    auto found = source_.Get(key, at_, !is_full && NeedsValue(key), effort);
+    if (!found.ok() && effort != ReadEffort::kWait) return StartReads();
+    KEEL_ASSIGN_OR_RETURN(row, std::move(found));
   }
   if (!row.has_value()) return key.size();  // a step has deleted it, or etcd has held the index
   if (is_full && !query_.count_only) result_.cursor = Hex(last_key_);
@@ -194,6 +199,24 @@ Result<size_t> QueryReader::TakeCurrent() {
   if (++count_ == query_.limit) last_key_ = cursor_->key();
   if (query_.count_only) return is_own ? key.size() : 0;
   return AddRow(*std::move(row));
+}
+
+size_t QueryReader::StartReads() {
+  KeyRange rest = walked_;
+  (query_.reverse ? rest.end : rest.begin) =
+      std::string(cursor_->key()) + (query_.reverse ? "" : std::string(1, '\0'));
+  const auto ahead =
+      source_.Walk(rest, at_, query_.reverse ? Direction::kBackward : Direction::kForward, true);
+  ahead->AllowPauses();
+  const uint64_t count_max =
+      std::min(count_ + kRowsAheadMax, query_.limit == 0 ? UINT64_MAX : query_.limit);
+  for (started_count_ = count_ + 1; started_count_ < count_max && rest.Contains(rest.begin) &&
+                                    ahead->Next() && !ahead->is_paused();
+       ++started_count_) {
+    (void)source_.Get(RowKey(table_.name, index_->RowIdIn(ahead->key())), at_, true, effort_);
+  }
+  awaits_disk_ = true;
+  return 0;
 }
 
 size_t QueryReader::AddRow(KeyValue row) {

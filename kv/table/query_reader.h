@@ -26,14 +26,22 @@ struct OwnWrites {
   std::function<bool(std::string_view)> changes = {};  // whether the key is put or deleted
 };
 
+// So many reads of the disk are started together.
+inline constexpr size_t kRowsAheadMax = 64;
+
 class QueryReader {
  public:
-  QueryReader(const KeySource& source, const QueryOp& query, OwnWrites own = {})
-      : source_(source), query_(query), own_(std::move(own)) {}
+  // With the effort kSearch, a row that is not cached takes one more step, which starts the reads
+  // of the next rows. A command must not use that, because it pays for each step.
+  QueryReader(const KeySource& source, const QueryOp& query, OwnWrites own = {},
+              ReadEffort effort = ReadEffort::kWait)
+      : source_(source), query_(query), own_(std::move(own)), effort_(effort) {}
 
   // Handles at most one row, and returns the cost of that in bytes. Requires !done().
   [[nodiscard]] Result<size_t> Step();
   [[nodiscard]] bool done() const { return done_; }
+  // Returns whether the last step has only started reads of the disk.
+  [[nodiscard]] bool awaits_disk() const { return awaits_disk_; }
   // Returns the size of the rows so far. A check keeps none.
   [[nodiscard]] size_t result_bytes() const { return result_bytes_; }
   [[nodiscard]] const QueryResult& result() const { return result_; }
@@ -49,6 +57,7 @@ class QueryReader {
   [[nodiscard]] bool IsOwn(std::string_view key) const { return own_.changes && own_.changes(key); }
   [[nodiscard]] bool NeedsValue(std::string_view key) const;
   [[nodiscard]] Result<size_t> TakeCurrent();
+  [[nodiscard]] size_t StartReads();
   [[nodiscard]] size_t AddRow(KeyValue row);
   void AddToDigest(std::string_view bytes);
   size_t End();
@@ -56,12 +65,16 @@ class QueryReader {
   const KeySource& source_;
   const QueryOp& query_;
   const OwnWrites own_;
+  const ReadEffort effort_;
   const Revision at_ = query_.revision.IsNone() ? source_.revision() : query_.revision;
   const std::set<std::string_view> fields_{query_.fields.begin(), query_.fields.end()};
   Table table_;
   const TableIndex* index_ = nullptr;  // null: the rows are read by their keys
   std::vector<KeyRange> ranges_;       // that are still to be walked
   std::unique_ptr<KeyCursor> cursor_;
+  KeyRange walked_;             // by the cursor
+  uint64_t started_count_ = 0;  // the reads of the rows up to this count have been started
+  bool awaits_disk_ = false;
   uint64_t count_ = 0;
   std::string last_key_;
   QueryResult result_;

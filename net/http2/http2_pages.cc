@@ -44,10 +44,11 @@ void Http2Pages::OnEnd(StreamId stream) {
   const std::string path(target.substr(0, question));
   const std::string_view host =
       request.fields.Find(":authority").value_or(request.fields.Find("host").value_or(""));
-  if (auto response = environment_.table->access().Intercept({.method = method, .host = host})) {
+  const HttpTable::Match match = environment_.table->Find(method, path);
+  if (auto response = environment_.table->access().Intercept({.method = method, .host = host});
+      response.has_value() && match.checks_host) {
     return Respond(call, *std::move(response));
   }
-  const HttpTable::Match match = environment_.table->Find(method, path);
   if (match.handler == nullptr) {
     const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";
     return Respond(call, {.status = match.status, .body = text});
@@ -114,7 +115,8 @@ void Http2Pages::Subscribe(CallId call, HttpStreamEvents events) {
 
 void Http2Pages::BeginStream(CallId call, HttpResponse head) {
   if (!Has(call.stream)) return;
-  SendHead(call.stream, head, "", /*end=*/false);
+  SendHead(call.stream, head, head.stream_bytes == 0 ? "" : std::to_string(head.stream_bytes),
+           /*end=*/false);
   if (!head.body.empty()) (void)WriteStream(call, head.body);
   environment_.host->WantsFlush();
 }

@@ -26,7 +26,7 @@ class Http2Pages final : public HttpSink {
     CallRegistry* registry = nullptr;
     SessionHost* host = nullptr;
     Http2Session* http2 = nullptr;
-    std::string peer;
+    PeerIdentity peer;
     SizeLimit body_bytes_max = 64 * 1024;  // larger bodies get status 413
   };
   explicit Http2Pages(Environment environment);

@@ -20,6 +20,17 @@
 
 namespace keel::net {
 
+// The content types of the Connect protocol.
+inline constexpr const char* kConnectType = "application/proto";
+inline constexpr const char* kConnectStreamType = "application/connect+proto";
+
+// The other end of a connection. CallContext describes the fields.
+struct PeerIdentity {
+  std::string address;
+  std::string certificate_name = {};
+  std::string certificate_key = {};
+};
+
 // Valid while the handler runs.
 struct HttpRequest {
   // For example "GET" or "POST". GET's handler also serves HEAD, and the session leaves out the
@@ -30,7 +41,7 @@ struct HttpRequest {
   std::string_view query;
   const Metadata& headers;
   std::string_view body;
-  std::string_view peer;
+  const PeerIdentity& peer;
 };
 
 struct HttpResponse {
@@ -41,6 +52,8 @@ struct HttpResponse {
   Payload shared_body;
   // More header fields, with names in lower case. They must be constants.
   std::span<const Metadata::Field> headers;
+  // The length of a streamed response, if it is known. The client then notices an early end.
+  size_t stream_bytes = 0;
 
   [[nodiscard]] std::string_view text() const { return body.empty() ? shared_body.view() : body; }
 };
@@ -128,6 +141,7 @@ class HttpTable {
   struct Route {
     std::string method;
     std::string path;
+    bool checks_host = true;  // whether HttpAccess::Intercept applies
   };
 
   HttpTable() = default;
@@ -138,25 +152,28 @@ class HttpTable {
   [[nodiscard]] const HttpAccess& access() const { return access_; }
 
   void Add(Route route, HttpHandler handler) {
-    routes_[std::move(route.path)][std::move(route.method)] = std::move(handler);
+    routes_[std::move(route.path)][std::move(route.method)] = {std::move(handler),
+                                                               route.checks_host};
   }
 
   struct Match {
     const HttpHandler* handler = nullptr;
     // If there is no handler: 404 for an unknown path, 405 for a wrong method.
     int status = 404;
+    bool checks_host = true;
   };
   [[nodiscard]] Match Find(const std::string& method, const std::string& path) const {
     const auto route = routes_.find(path);
     if (route == routes_.end()) return {};
     const auto found = route->second.find(method == "HEAD" ? "GET" : method);
     if (found == route->second.end()) return {.status = 405};
-    return {.handler = &found->second, .status = 200};
+    return {.handler = &found->second.first, .status = 200, .checks_host = found->second.second};
   }
 
  private:
   HttpAccess access_;
-  std::unordered_map<std::string, std::unordered_map<std::string, HttpHandler>> routes_;
+  std::unordered_map<std::string, std::unordered_map<std::string, std::pair<HttpHandler, bool>>>
+      routes_;
 };
 
 }  // namespace keel::net

@@ -1,7 +1,7 @@
 // The server's interface for handling calls, independent of the transport.
 //
 // A service includes only this header, and runs unchanged over HTTP/2 (GrpcServerSession), as JSON
-// (JsonGateway) and in tests (LocalChannel). Everything runs on the transport's executor; a handler
+// (HttpGateway) and in tests (LocalChannel). Everything runs on the transport's executor; a handler
 // that works on another thread must post its reply back.
 //
 // A handler replies through a ServerCall, which holds the number of the call and not a pointer. The

@@ -79,41 +79,6 @@ Result<std::string> ToJson(const Descriptor* type, std::string_view bytes) {
 
 // ---- failures ----
 
-int HttpStatusOf(Code code) {
-  switch (code) {
-    case Code::kOk:
-      return 200;
-    case Code::kInvalidArgument:
-    case Code::kFailedPrecondition:
-    case Code::kOutOfRange:
-      return 400;
-    case Code::kUnauthenticated:
-      return 401;
-    case Code::kPermissionDenied:
-      return 403;
-    case Code::kNotFound:
-      return 404;
-    case Code::kCancelled:
-      return 408;
-    case Code::kAlreadyExists:
-    case Code::kAborted:
-      return 409;
-    case Code::kResourceExhausted:
-      return 429;
-    case Code::kUnimplemented:
-      return 501;
-    case Code::kUnavailable:
-      return 503;
-    case Code::kDeadlineExceeded:
-      return 504;
-    case Code::kUnknown:
-    case Code::kInternal:
-    case Code::kDataLoss:
-      return 500;
-  }
-  return 500;
-}
-
 // Protobuf's printer would take several times as long as the rest of a refused request.
 std::string QuotedMessage(const Status& failure) {
   std::string quoted;
@@ -171,6 +136,58 @@ Result<std::vector<std::string_view>> SplitObjects(std::string_view body,
 }
 
 }  // namespace
+
+int HttpStatusOf(Code code) {
+  switch (code) {
+    case Code::kOk:
+      return 200;
+    case Code::kInvalidArgument:
+    case Code::kFailedPrecondition:
+    case Code::kOutOfRange:
+      return 400;
+    case Code::kUnauthenticated:
+      return 401;
+    case Code::kPermissionDenied:
+      return 403;
+    case Code::kNotFound:
+      return 404;
+    case Code::kCancelled:
+      return 408;
+    case Code::kAlreadyExists:
+    case Code::kAborted:
+      return 409;
+    case Code::kResourceExhausted:
+      return 429;
+    case Code::kUnimplemented:
+      return 501;
+    case Code::kUnavailable:
+      return 503;
+    case Code::kDeadlineExceeded:
+      return 504;
+    case Code::kUnknown:
+    case Code::kInternal:
+    case Code::kDataLoss:
+      return 500;
+  }
+  return 500;
+}
+
+Metadata MetadataOfJson(const Metadata& headers) {
+  Metadata metadata;
+  metadata.Add({"grpcgateway-accept", "*/*"});
+  constexpr std::string_view kForwarded = "grpc-metadata-";
+  for (size_t i = 0; i < headers.size(); ++i) {
+    Metadata::Field field = headers[i];
+    if (field.name.starts_with(kForwarded)) {
+      field.name.remove_prefix(kForwarded.size());
+    } else if (field.name != "authorization" && field.name != "traceparent" &&
+               field.name != "keel-note") {
+      continue;
+    }
+    if (Metadata::MaySend(field)) metadata.Add(field);
+  }
+  return metadata;
+}
 
 JsonSize MeasureJson(std::string_view body) {
   if (body.size() <= kTinyJsonBytesMax && SplitObjects(body, kTinyJson).ok())

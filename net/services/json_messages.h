@@ -19,6 +19,10 @@ namespace keel::net {
 
 inline constexpr const char* kJsonType = "application/json";
 
+[[nodiscard]] int HttpStatusOf(Code code);
+// Returns the headers that a handler gets, as etcd's gateway passes them.
+[[nodiscard]] Metadata MetadataOfJson(const Metadata& headers);
+
 // The work of parsing a body. A tiny body, such as a login, costs about as much as its HTTP
 // request, and a small one less than a millisecond.
 enum class JsonSize : uint8_t { kTiny, kSmall, kLarge };

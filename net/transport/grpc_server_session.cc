@@ -148,15 +148,16 @@ bool GrpcServerSession::ServeHttp(StreamId stream, const Metadata& fields) {
   const std::string_view type = fields.Find("content-type").value_or(std::string_view());
   if (is_post && IsGrpcContentType(type)) return false;
   const std::string_view path = fields.Find(":path").value_or(std::string_view());
-  if (environment_.http != nullptr && environment_.methods->Find(path) == nullptr) {
+  const bool is_connect = type == kConnectType || type == kConnectStreamType;
+  if (environment_.http != nullptr && (is_connect || environment_.methods->Find(path) == nullptr)) {
     if (pages_ == nullptr) {
-      pages_ = std::make_unique<Http2Pages>(
-          Http2Pages::Environment{.table = environment_.http,
-                                  .registry = environment_.registry,
-                                  .host = environment_.host,
-                                  .http2 = &http2_,
-                                  .peer = environment_.peer,
-                                  .body_bytes_max = environment_.http_body_bytes_max});
+      pages_ = std::make_unique<Http2Pages>(Http2Pages::Environment{
+          .table = environment_.http,
+          .registry = environment_.registry,
+          .host = environment_.host,
+          .http2 = &http2_,
+          .peer = {environment_.peer, environment_.certificate_name, environment_.certificate_key},
+          .body_bytes_max = environment_.http_body_bytes_max});
     }
     pages_->Begin(stream, fields);
     return true;

@@ -18,6 +18,8 @@ namespace http = boost::beast::http;
 
 namespace {
 
+constexpr uint64_t kBodyByteUs = 1'000'000 / (16 << 10);
+
 std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
 
 // Returns the reason for closing that belongs to the status of a refused request.
@@ -98,7 +100,8 @@ uint64_t Http1Session::NextWakeUs() const {
     case State::kIdle:
       return since_us_ + options_.idle_timeout_us;
     case State::kReading:
-      return since_us_ + options_.request_timeout_us;
+      return since_us_ + options_.request_timeout_us +
+             kBodyByteUs * parser_->request.get().body().size();
     case State::kAnswering:
     case State::kStreaming:
       // While the session does not read, it cannot notice that the client of a long call has
@@ -184,10 +187,11 @@ void Http1Session::Dispatch() {
   const CallId call{id_, StreamId(request_number_)};
   allowed_origin_ = environment_.table->access().OriginFor(View(message[http::field::origin]));
   const std::string_view host = View(message[http::field::host]);
-  if (auto response = environment_.table->access().Intercept({.method = method, .host = host})) {
+  const HttpTable::Match match = environment_.table->Find(method, path);
+  if (auto response = environment_.table->access().Intercept({.method = method, .host = host});
+      response.has_value() && match.checks_host) {
     return Respond(call, *std::move(response));
   }
-  const HttpTable::Match match = environment_.table->Find(method, path);
   if (match.handler == nullptr) {
     const char* const text = match.status == 405 ? "method not allowed\n" : "not found\n";
     return Respond(call, {.status = match.status, .body = text});
@@ -235,8 +239,14 @@ void Http1Session::BeginStream(CallId call, HttpResponse head) {
   if (!IsCurrent(call, State::kAnswering)) return;
   state_ = State::kStreaming;
   stream_wants_room_ = false;
-  if (!chunked_) keep_alive_ = false;
-  FormatHead(head, chunked_ ? "\r\ntransfer-encoding: chunked" : "");
+  missing_bytes_ = head.stream_bytes;
+  if (missing_bytes_ != 0) {
+    chunked_ = false;
+    FormatHead(head, "\r\ncontent-length: " + std::to_string(missing_bytes_));
+  } else {
+    keep_alive_ = keep_alive_ && chunked_;
+    FormatHead(head, chunked_ ? "\r\ntransfer-encoding: chunked" : "");
+  }
   AppendChunk(head.body);
   if (!driving_) environment_.host->WantsFlush();
 }
@@ -266,6 +276,7 @@ void Http1Session::EndStream(CallId call, std::string_view last) {
   if (!IsCurrent(call, State::kStreaming)) return;
   AppendChunk(last);
   if (chunked_) answer_.append("0\r\n\r\n");
+  if (missing_bytes_ != 0) keep_alive_ = false;
   stream_wants_room_ = false;
   EndResponse();
 }
@@ -273,6 +284,7 @@ void Http1Session::EndStream(CallId call, std::string_view last) {
 void Http1Session::AppendChunk(std::string_view bytes) {
   // An empty chunk would end the response.
   if (bytes.empty()) return;
+  missing_bytes_ -= std::min(missing_bytes_, bytes.size());
   if (chunked_) answer_.append(HexNumber(bytes.size())).append("\r\n");
   answer_.append(bytes);
   if (chunked_) answer_.append("\r\n");

@@ -1,6 +1,6 @@
 // The server's side of HTTP/1.1 on one connection, without a socket.
 //
-// It serves probes, metrics and the JSON gateway: one request at a time and no upgrades. Pipelined
+// It serves probes, metrics and the HTTP gateway: one request at a time and no upgrades. Pipelined
 // requests wait while the client does not read the responses to earlier ones; when their buffer is
 // full, the connection reads no more. Boost.Beast parses the requests, because attackers aim at
 // request parsers and this one is well tested. The session itself rejects requests with no Host
@@ -30,7 +30,7 @@ struct Http1Options {
   // Bound of the responses that wait for the socket: at the bound no further request begins. Also
   // the bound of the waiting requests: at the bound the connection reads no more.
   size_t buffer_bytes_max = 64 * 1024;
-  // Time from a request's first byte to its last.
+  // Time from a request's first byte to its last. Each 16 KiB of its body add a second.
   uint64_t request_timeout_us = 10'000'000;
   // Longest pause between two requests.
   uint64_t idle_timeout_us = 60'000'000;
@@ -42,7 +42,7 @@ class Http1Session final : public Session, public HttpSink {
     const HttpTable* table = nullptr;
     CallRegistry* registry = nullptr;
     SessionHost* host = nullptr;
-    std::string peer;
+    PeerIdentity peer;
   };
 
   Http1Session(const Http1Options& options, Environment environment, uint64_t now_us);
@@ -116,6 +116,7 @@ class Http1Session final : public Session, public HttpSink {
   std::string answer_;
   HttpStreamEvents stream_;
   size_t handler_bytes_ = 0;
+  size_t missing_bytes_ = 0;  // of a streamed response whose length is known
   bool stream_wants_room_ = false;
   bool chunked_ = false;  // HTTP/1.0 knows no chunks: there the response ends with the connection
   std::string allowed_origin_;

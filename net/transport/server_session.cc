@@ -64,8 +64,11 @@ void ServerSession::Choose(Protocol protocol, uint64_t now_us) {
   } else {
     chosen_ = std::make_unique<Http1Session>(
         options_.http1,
-        Http1Session::Environment{environment_.http, environment_.registry, environment_.host,
-                                  environment_.peer},
+        Http1Session::Environment{
+            environment_.http,
+            environment_.registry,
+            environment_.host,
+            {environment_.peer, environment_.certificate_name, environment_.certificate_key}},
         now_us);
   }
 }

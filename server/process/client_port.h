@@ -13,7 +13,7 @@
 #include "net/rpc/call_counts.h"
 #include "net/rpc/http.h"
 #include "net/rpc/method_table.h"
-#include "net/services/json_gateway.h"
+#include "net/services/http_gateway.h"
 #include "net/transport/server.h"
 #include "server/api/services/services.h"
 #include "server/metrics/health.h"
@@ -26,11 +26,12 @@ struct ClientPort {
 
   net::EventLoop* const loop;
   std::unique_ptr<server_api::Services> services;
-  std::unique_ptr<net::JsonGateway> gateway;
+  std::unique_ptr<net::HttpGateway> gateway;
   std::unique_ptr<metrics::Health> health;
   net::CallCounts calls;
   net::MethodTable methods;
   net::HttpTable http;
+  net::HttpTable connect_only;  // for the client URLs if --listen-client-http-urls is set
   std::vector<std::unique_ptr<net::Server>> servers;  // one for each address
 };
 

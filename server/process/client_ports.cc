@@ -91,7 +91,6 @@ void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
       AddServices(thread);
       port->http.SetAccess(config_.web_access);
       AddConsole(sources, port);
-      if (config_.has_gateway) AddGateway(port);
       port->health = std::make_unique<metrics::Health>(
           metrics::Health::Environment{.node = environment_.node,
                                        .executor = port->loop,
@@ -100,6 +99,7 @@ void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
       port->health->AddTo(&port->http);
       metrics->AddTo(&port->methods, port->loop);
       metrics->AddTo(&port->http, port->loop);
+      AddGateway(port);
     });
   }
   memory_ = std::make_unique<server_api::MemoryMonitor>(MemoryMonitorOptionsOf(
@@ -117,7 +117,8 @@ void ClientPorts::AddServices(size_t thread) {
           .clock = environment_.clock,
           .client_thread = port->loop,
           .pool = threads->reads.executor(),
-          .scans = threads->ScanExecutors(thread),
+          .readers = ExecutorsOf(&threads->readers, thread),
+          .scans = ExecutorsOf(&threads->scans, thread),
           .logins = threads->logins.executor(),
           .renewals = threads->renewals.executor(),
           .bulk = threads->bulk.executor(),
@@ -144,14 +145,17 @@ void ClientPorts::AddConsole(const server_api::ConsoleSources& sources, ClientPo
 }
 
 void ClientPorts::AddGateway(ClientPort* port) const {
-  port->gateway = std::make_unique<net::JsonGateway>(net::JsonGateway::Options{
+  port->gateway = std::make_unique<net::HttpGateway>(net::HttpGateway::Options{
       .methods = &port->methods,
       .executor = port->loop,
       .pool = environment_.threads->bulk.executor(),
       .check_login = std::bind_front(&server_api::Services::CheckLogin, port->services.get()),
       .message_bytes_max = net::SizeLimit([this] { return MessageBytesMax(); }),
       .counts = &port->calls});
-  port->gateway->AddTo(&port->http);
+  if (config_.has_gateway) port->gateway->AddTo(&port->http, net::HttpGateway::Form::kJson);
+  // The Connect protocol is served wherever gRPC is.
+  port->gateway->AddTo(config_.http_addresses.empty() ? &port->http : &port->connect_only,
+                       net::HttpGateway::Form::kConnect);
 }
 
 Status ClientPorts::ListenForClients() {
@@ -174,7 +178,7 @@ Status ClientPorts::ServeAddress(const net::Address& address, bool serves_grpc) 
   for (auto port = ports_.rbegin(); port != ports_.rend(); ++port) {
     options.session.grpc.counts = &port->calls;
     const net::Server::Tables tables{.methods = serves_grpc ? &port->methods : &no_methods_,
-                                     .http = serves_http ? &port->http : &no_pages_};
+                                     .http = serves_http ? &port->http : &port->connect_only};
     const Status started = RunOn(port->loop, [&]() -> Status {
       KEEL_ASSIGN_OR_RETURN(auto server, net::Server::Start(port->loop, options, tables));
       port->servers.push_back(std::move(server));

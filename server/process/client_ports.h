@@ -83,7 +83,6 @@ class ClientPorts {
   ConnectionFailures failures_;
   // For --listen-client-http-urls and --listen-metrics-urls.
   const net::MethodTable no_methods_;
-  const net::HttpTable no_pages_;  // for the client URLs if --listen-client-http-urls is set
   std::deque<ClientPort> ports_;
   std::unique_ptr<server_api::MemoryMonitor> memory_;
   // These two belong to the first client thread.

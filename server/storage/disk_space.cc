@@ -45,7 +45,7 @@ uint64_t EstimateDeleteBytes(kv::Engine* store, const DiskRoom& room) {
 DiskShares ShareDisk(uint64_t total_bytes) {
   return {.segment_bytes = std::clamp(total_bytes / 64 / kMiB, uint64_t{4}, uint64_t{64}) * kMiB,
           .log_kept_bytes_max = total_bytes / 8,
-          .write_buffer_bytes = std::clamp(total_bytes / 512, kMiB, 16 * kMiB),
+          .write_buffer_bytes = std::clamp(total_bytes / 512, kMiB, 32 * kMiB),
           .sstable_bytes = std::clamp(total_bytes / 1024, kMiB, 4 * kMiB),
           .free_bytes_min =
               std::min(total_bytes / 4, std::clamp(total_bytes / 20, 256 * kMiB, 1024 * kMiB)),

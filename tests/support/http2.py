@@ -40,10 +40,10 @@ def frame(kind, flags, stream, payload=b""):
     return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
 
 
-def json_calls(path, body, calls, metadata=()):
-    """Returns the frames of so many requests to the JSON gateway on a new connection."""
+def json_calls(path, body, calls, metadata=(), prefix="grpc-metadata-"):
+    """Returns the frames of so many requests to the HTTP gateway on a new connection."""
     pairs = ((":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "keel"),
-             *(("grpc-metadata-" + name, text) for name, text in metadata))
+             *((prefix + name, text) for name, text in metadata))
     head = b"".join(literal(name.encode(), text.encode()) for name, text in pairs)
     return b"".join(frame(HEADERS, END_HEADERS, stream, head)
                     + b"".join(frame(DATA, END_STREAM * (at + 16_384 >= len(body)), stream, body[at:at + 16_384])

@@ -10,6 +10,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "api/etcdserverpb/header.pb.h"
 #include "base/clock.h"
@@ -33,9 +34,10 @@ class ApiContext {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
     Executor* client_thread = nullptr;
-    Executor* pool = nullptr;   // for short work that may block
-    Executor* bulk = nullptr;   // for long work with low priority
-    size_t client_threads = 1;  // of the member
+    Executor* pool = nullptr;             // for short work that may block
+    std::vector<Executor*> readers = {};  // for such work in any order; none: use the pool
+    Executor* bulk = nullptr;             // for long work with low priority
+    size_t client_threads = 1;            // of the member
     // All client threads share these.
     std::shared_ptr<MemoryBudget> memory = nullptr;
     std::shared_ptr<RateLimiter> rate_limiter = nullptr;
@@ -69,6 +71,12 @@ class ApiContext {
   // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.
   void ToPool(const std::string& user, Task task) const {
     workers().Post(&pool(), user, client_thread_->WaitForRoom(&pool(), std::move(task)));
+  }
+  // Like ToPool, but such tasks may run at the same time.
+  void ToReader(const std::string& user, Task task) const {
+    Executor* const reader =
+        environment_.readers.empty() ? &pool() : workers().Choose(environment_.readers);
+    workers().Post(reader, user, client_thread_->WaitForRoom(reader, std::move(task)));
   }
   // Only on the client thread. Returns a random id that is positive as a signed number.
   [[nodiscard]] uint64_t GenerateId();

@@ -43,12 +43,22 @@ void FairQueue::Charge(const std::string& user, uint64_t used_us) {
   if (is_waiting) Enqueue(at);
 }
 
+Executor* FairWorkers::Choose(std::span<Executor* const> workers) {
+  const MutexLock lock(&mutex_);
+  Executor* best = workers.front();
+  for (Executor* const worker : workers) {
+    if (tasks_[worker] < tasks_[best]) best = worker;
+  }
+  return best;
+}
+
 void FairWorkers::Post(Executor* worker, const std::string& user, Task task) {
   {
     const MutexLock lock(&mutex_);
     if (!is_closed_) {
       // The worker gets one call for each task, and chooses the task only when it is free.
       queues_[worker].Push(user, std::move(task));
+      ++tasks_[worker];
       task = [self = shared_from_this(), worker] { self->RunNext(worker); };
     }
   }
@@ -65,6 +75,7 @@ void FairWorkers::RunNext(Executor* worker) {
   const uint64_t used_us = clock_->MonotonicUs() - began_us;
   lock.Lock();
   queues_[worker].Charge(next.user, used_us);
+  --tasks_[worker];
 }
 
 void FairWorkers::Close() {

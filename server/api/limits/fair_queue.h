@@ -10,6 +10,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -61,6 +62,8 @@ class FairWorkers : public std::enable_shared_from_this<FairWorkers> {
  public:
   explicit FairWorkers(const Clock* clock) : clock_(clock) {}
 
+  // Returns the first of the workers that have the fewest tasks.
+  [[nodiscard]] Executor* Choose(std::span<Executor* const> workers);
   void Post(Executor* worker, const std::string& user, Task task);
   // Drops the waiting tasks at shutdown, because they may own this object. Later tasks go straight
   // to their workers.
@@ -72,6 +75,7 @@ class FairWorkers : public std::enable_shared_from_this<FairWorkers> {
   const Clock* const clock_;
   Mutex mutex_;
   std::map<Executor*, FairQueue> queues_ KEEL_GUARDED_BY(mutex_);
+  std::map<Executor*, size_t> tasks_ KEEL_GUARDED_BY(mutex_);  // waiting or running
   bool is_closed_ KEEL_GUARDED_BY(mutex_) = false;
 };
 

@@ -31,6 +31,8 @@ struct Caller {
   // Set by `keel-details: true`: a denial may name the user and the key. etcd's clients know an
   // error only by its exact message.
   bool wants_details = false;
+  // Set by `keel-heartbeat: true`: watchers with progress_notify get a message every 3 s.
+  bool wants_heartbeats = false;
   // An error if the metadata is invalid.
   Status bad_metadata;
   // The client's credentials: the token from its login, or the name in its certificate.

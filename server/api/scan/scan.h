@@ -36,6 +36,7 @@ class Slice {
     is_over_ = work_ >= (options_.has_spare_memory ? kWorkMax : kWorkMax / 16) ||
                options_.clock->MonotonicUs() >= until_us_;
   }
+  void End() { is_over_ = true; }
   [[nodiscard]] bool is_over() const { return is_over_; }
   [[nodiscard]] const Options& options() const { return options_; }
 

@@ -89,8 +89,8 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
       waiter.reply.Fail(Cancelled("the client left before its turn"));
     }
   }
-  context_->ToPool(user, [this, context = context_, id, view = context_->view(),
-                          turn = std::move(turn)]() mutable {
+  context_->ToReader(user, [this, context = context_, id, view = context_->view(),
+                            turn = std::move(turn)]() mutable {
     const size_t started = RunTurn(*context, view, &turn);
     size_t made_bytes = 0;
     for (size_t i = 0; i < started; ++i)

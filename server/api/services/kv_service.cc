@@ -69,7 +69,7 @@ void AnswerSingleKey(const PartsPtr& parts, const kv::ReadView& view, kv::RangeR
         parts->scans->Add(reply, std::move(scan));
       });
     }
-    return context.ToPool(
+    return context.ToReader(
         reply.consumer(), [parts, request = std::move(request), origin, reply]() mutable {
           AnswerSingleKey(parts, *parts->context->view(), std::move(request), origin, reply);
         });
@@ -277,6 +277,8 @@ class TxnScan final : public Scan {
                                  " bytes: use smaller ranges, or raise max-txn-read-bytes");
       }
       slice->CountStep(*bytes);
+      // Other scans can start their reads of the disk meanwhile.
+      if (reader_->awaits_disk()) slice->End();
     }
     KEEL_ASSIGN_OR_RETURN(Payload message,
                           EncodeReadTxn(context_, service_, reader_->TakeOutcome()));

@@ -46,6 +46,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                            .clock = environment.clock,
                                            .client_thread = environment.client_thread,
                                            .pool = environment.pool,
+                                           .readers = environment.readers,
                                            .bulk = OrPool(environment.bulk, environment),
                                            .client_threads = environment.client_threads,
                                            .memory = shared->memory,

@@ -44,6 +44,8 @@ class Services {
     const Clock* clock = nullptr;
     Executor* client_thread = nullptr;  // runs the handlers and sends the responses
     Executor* pool = nullptr;           // for short work that may block
+    // Read keys that are not cached, and begin scans; none: use the pool.
+    std::vector<Executor*> readers = {};
     // Continue ranges and hashes that take more than one slice; none: use the pool.
     std::vector<Executor*> scans = {};
     // Hashes passwords; null: use the pool.

@@ -31,6 +31,7 @@ constexpr int64_t kNoWatcher = -1;
 // As in etcd: 0 means 10 minutes, and shorter intervals are raised to 100 ms.
 constexpr uint64_t kProgressIntervalDefaultMs = 600'000;
 constexpr uint64_t kProgressIntervalMinMs = 100;
+constexpr uint64_t kHeartbeatIntervalUs = 3'000'000;
 
 constexpr std::string_view kRevisionTooLarge =
     "one revision has more events than this member's memory allows: read the keys again, and watch "
@@ -435,7 +436,9 @@ void WatchStream::AnswerProgress() {
 void WatchStream::TickLater() {
   if (ticking_) return;
   ticking_ = true;
-  const uint64_t interval_us = ProgressIntervalMs(context_->options()) * 1'000;
+  const uint64_t interval_us = caller_.wants_heartbeats
+                                   ? kHeartbeatIntervalUs
+                                   : ProgressIntervalMs(context_->options()) * 1'000;
   const uint64_t jitter_us = context_->GenerateId() % (interval_us / 10 + 1);
   context_->client_thread().PostAfter(interval_us + jitter_us, [alive = alive_, this] {
     if (!*alive) return;
@@ -450,14 +453,14 @@ void WatchStream::Tick() {
     if (!watcher.progress_notify) continue;
     continues = true;
     const kv::WatchHub::Position position = dispatcher_->hub().PositionOf(watcher.hub);
-    const bool quiet = !std::exchange(watcher.got_events, false) && position.synced &&
-                       !watcher.queued && !watcher.pulling;
     // If the outbox is not empty, the client reads slowly and will get events instead of a progress
     // report.
-    if (quiet && outbox_.empty() && position.revision >= watcher.start.Prev()) {
-      outbox_.push_back(net::SerializeMessage(Head(id, position.revision)));
-      Flush();
-    }
+    if (std::exchange(watcher.got_events, false) || !outbox_.empty()) continue;
+    const bool has_progress = position.synced && !watcher.queued && !watcher.pulling &&
+                              position.revision >= watcher.start.Prev();
+    if (!has_progress && !caller_.wants_heartbeats) continue;
+    Send(Head(id, has_progress ? position.revision : Revision()));
+    Flush();
   }
   if (continues && !ended_) TickLater();
 }

@@ -61,15 +61,18 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
   for (size_t i = 0; i < client_threads; ++i) {
     clients.emplace_back(("keel-client-" + std::to_string(i)).c_str(), clock);
   }
+  // These often wait for the disk, so there are more of them than cores.
+  const uint64_t reader_count = std::min<uint64_t>(2 * Cores(), 16);
+  while (readers.size() < reader_count) readers.emplace_back("keel-reader", clock);
   // Scans may use half of the cores. One thread sends all their data, which limits the gain.
   const uint64_t count = std::clamp<uint64_t>(Cores() / 2, 1, 4);
   while (scans.size() < count) scans.emplace_back("keel-scan", clock, RoleThread::kLowPriority);
 }
 
-std::vector<Executor*> RoleThreads::ScanExecutors(size_t client_thread) {
+std::vector<Executor*> ExecutorsOf(std::deque<RoleThread>* threads, size_t client_thread) {
   std::vector<Executor*> executors;
-  for (size_t i = 0; i < scans.size(); ++i) {
-    executors.push_back(scans[(client_thread + i) % scans.size()].executor());
+  for (size_t i = 0; i < threads->size(); ++i) {
+    executors.push_back((*threads)[(client_thread + i) % threads->size()].executor());
   }
   return executors;
 }
@@ -89,6 +92,7 @@ void RoleThreads::Stop() {
   archive_probe.Stop();
   memory.Stop();
   for (RoleThread& thread : clients) thread.Stop();
+  for (RoleThread& thread : readers) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread :
        {&reads, &logins, &renewals, &metrics, &bulk, &transfer, &pool, &apply, &wal, &core}) {

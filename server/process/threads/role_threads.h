@@ -3,10 +3,11 @@
 // core: the Raft core and the peers' sockets. clients: the clients' sockets, the services and the
 // health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
 // of the node. transfer: snapshots and old log entries for members that catch up. reads: short
-// blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
-// of passwords. renewals: the permissions of lease renewals. metrics: the text of /metrics, and the
-// reads of probes. bulk: snapshots for clients, large JSON replies and the scrubber, with low
-// priority. The member owns the threads; they start at once.
+// blocking work of clients, in order. readers: gets, and the first slice of each scan. scans: long
+// ranges and hashes, with low priority. logins: the hashing of passwords. renewals: the permissions
+// of lease renewals. metrics: the text of /metrics, and the reads of probes. bulk: snapshots for
+// clients, large JSON replies and the scrubber, with low priority. The member owns the threads;
+// they start at once.
 //
 // Each role has its own thread and its own Asio loop, so a role that blocks delays no other.
 #pragma once
@@ -85,8 +86,6 @@ struct RoleThreads {
     return {core.executor(), wal.executor(), apply.executor(), pool.executor(),
             transfer.executor()};
   }
-  // Rotates the list, so that each client thread prefers a different scan thread.
-  [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
   // Returns the CPU time of the roles that every write passes, by their names.
   [[nodiscard]] std::map<std::string, double> CpuSeconds() const;
   void Stop();
@@ -104,7 +103,12 @@ struct RoleThreads {
   RoleThread memory;
   RoleThread archive_probe;
   RoleThread bulk;
+  std::deque<RoleThread> readers;
   std::deque<RoleThread> scans;
 };
+
+// Rotates the list, so that each client thread prefers a different one of the threads.
+[[nodiscard]] std::vector<Executor*> ExecutorsOf(std::deque<RoleThread>* threads,
+                                                 size_t client_thread);
 
 }  // namespace keel::server

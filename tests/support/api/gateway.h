@@ -1,4 +1,4 @@
-// Puts the JSON gateway in front of a table of methods, and sends it requests without a network.
+// Puts the HTTP gateway in front of a table of methods, and sends it requests without a network.
 // Tests and a fuzzer use it, on one thread.
 #pragma once
 
@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "net/services/json_gateway.h"
+#include "net/services/http_gateway.h"
 
 namespace keel::api_test {
 
@@ -16,7 +16,7 @@ class RecordingSink final : public net::HttpSink {
  public:
   void Respond(net::CallId /*call*/, net::HttpResponse response) override {
     status = response.status;
-    body = std::move(response.body);
+    body = response.text();
     is_done = true;
   }
   void Subscribe(net::CallId /*call*/, net::HttpStreamEvents subscribed) override {
@@ -50,13 +50,14 @@ class RecordingSink final : public net::HttpSink {
 class Gateway {
  public:
   Gateway(const net::MethodTable* methods, Executor* executor,
-          net::JsonGateway::CheckLogin check_login)
+          net::HttpGateway::CheckLogin check_login)
       : executor_(executor),
         gateway_({.methods = methods,
                   .executor = executor,
                   .pool = executor,
                   .check_login = std::move(check_login)}) {
-    gateway_.AddTo(&pages_);
+    gateway_.AddTo(&pages_, net::HttpGateway::Form::kJson);
+    gateway_.AddTo(&pages_, net::HttpGateway::Form::kConnect);
   }
 
   [[nodiscard]] net::HttpTable& pages() { return pages_; }
@@ -72,14 +73,14 @@ class Gateway {
                                                  .query = {},
                                                  .headers = headers,
                                                  .body = text,
-                                                 .peer = "127.0.0.1:1"});
+                                                 .peer = {"127.0.0.1:1"}});
     });
   }
 
  private:
   Executor* const executor_;
   net::HttpTable pages_;
-  net::JsonGateway gateway_;
+  net::HttpGateway gateway_;
 };
 
 }  // namespace keel::api_test

@@ -8,7 +8,7 @@ import gzip
 import json
 import struct
 
-from google.protobuf import json_format, message_factory
+from google.protobuf import descriptor_pb2, json_format, message_factory
 
 from tests.support import http2
 from tests.support.calls import rpc
@@ -333,6 +333,17 @@ def encode_calls(path, attack, metadata, calls, session=None):
 def encode_json_calls(path, body, calls, login):
     """Parsing JSON takes time in proportion to its size, so the limits hold for a limited size."""
     return http2.json_calls(path, body, min(calls, max(1, JSON_BYTES_MAX // len(body))), login)
+
+
+def encode_connect_calls(method, path, attack, login):
+    """Nothing is compressed, so the limits hold for a limited size, as for JSON."""
+    body, kind = attack.encoded, "application/proto"
+    method.CopyToProto(described := descriptor_pb2.MethodDescriptorProto())
+    if described.client_streaming or described.server_streaming:
+        body, kind = (struct.pack(">BI", 0, len(body)) + body) * min(attack.messages, JSON_MESSAGES_MAX), "application/connect+proto"
+    body = body or b"\xf8\x7f\0"  # an unknown field, so that a frame of data ends the request
+    calls = min(attack.calls, max(1, JSON_BYTES_MAX // len(body)))
+    return http2.json_calls(path, body, calls, [*login, ("content-type", kind)], prefix="")
 
 
 def to_json(method, attack):

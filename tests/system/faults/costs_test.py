@@ -1,5 +1,5 @@
 """Sends each request of the table of costs without a login, as a reader and as a writer, and reads no reply.
-It sends them with gRPC, and then through the JSON gateway.
+It sends them with gRPC, and then as JSON and by the Connect protocol.
 
 No member may use much CPU time or memory for that. The limits are several times what the requests need. Those on CPU
 time follow the speed of the machine, which the test measures while it fills the store."""
@@ -18,7 +18,8 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import STEADY_LEADER
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, read_methods
-from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, encode_json_calls, open_session, prepare, to_json
+from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, encode_connect_calls, encode_json_calls
+from tests.system.faults.costs import open_session, prepare, to_json
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])
 CPU_S_MAX = 3  # on a machine where the members need at most PREPARE_CPU_S to fill the store
@@ -104,13 +105,15 @@ def test_no_request_costs_a_member_much(cluster):
                             for each in (member, *cluster.others(member)))
         methods = read_methods(channel)
         assert sorted(set(methods) ^ set(TABLE)) == [], "methods without a row in costs.py, or rows without a method"
-        for (path, attack), door in itertools.product(ROWS, ("gRPC", "JSON")):
+        for (path, attack), door in itertools.product(ROWS, ("gRPC", "JSON", "Connect")):
             # Root's methods all refuse in the same way, so one of them is enough for the gateway.
-            if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
+            if door != "gRPC" and attack.result == DENIED and path != KV + "Compact":
+                continue
+            if door == "JSON" and not (request := to_json(methods[path], attack)):
                 continue
             for _ in range(5):  # on a starved machine a write times out
                 before_bytes, before_s = reset_peaks(cluster), [requests_cpu_s(each) for each in cluster.members]
-                if door == "JSON" or (result := result_of(channel, path, attack, users["writer"])) != "UNAVAILABLE":
+                if door != "gRPC" or (result := result_of(channel, path, attack, users["writer"])) != "UNAVAILABLE":
                     break
                 await_quiet(cluster, [channel, *others], users["other"])
             if door == "gRPC" and result != attack.result:
@@ -118,6 +121,7 @@ def test_no_request_costs_a_member_much(cluster):
             with contextlib.ExitStack() as stack:
                 for login in (users["nobody"], users["reader"], users["writer"]):
                     send(stack, member, encode_json_calls(*request, attack.calls, login) if door == "JSON" else
+                         encode_connect_calls(methods[path], path, attack, login) if door == "Connect" else
                          encode_calls(path, attack, login, attack.calls, open_session(member, attack, login)))
                 await_quiet(cluster, [channel, *others], users["other"])
             await_quiet(cluster, [channel], users["other"])

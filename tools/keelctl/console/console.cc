@@ -18,7 +18,7 @@
 #include "base/run_on.h"
 #include "base/text.h"
 #include "client/cpp/core/dispatcher.h"
-#include "net/services/json_gateway.h"
+#include "net/services/http_gateway.h"
 #include "net/services/json_messages.h"
 #include "net/transport/server.h"
 #include "server/auth/secrets.h"
@@ -69,7 +69,7 @@ class LocalConsole {
     console::AddRoutes(&pages_);
     console::AddFile({.name = "profile.js", .bytes = kProfileScript}, &pages_);
     pages_.Add({"POST", "/console/token"}, std::bind_front(&LocalConsole::ExchangeSecret, this));
-    gateway_.AddTo(&pages_);
+    gateway_.AddTo(&pages_, net::HttpGateway::Form::kJson);
   }
 
   // Returns the link. The system chooses the port, because another user who knew it in advance
@@ -106,7 +106,7 @@ class LocalConsole {
   const net::MethodTable no_methods_;  // a gRPC call would bypass the gateway's check of the token
   net::HttpTable pages_;
   std::unique_ptr<net::Server> server_;
-  net::JsonGateway gateway_;
+  net::HttpGateway gateway_;
 };
 
 // Makes the first call of the pages, so that a wrong profile is reported in the terminal.

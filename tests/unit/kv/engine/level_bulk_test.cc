@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "kv/read/hash_keys.h"
+#include "kv/read/read_txn.h"
 #include "kv/snapshot/history_reader.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "kv/store/scrubber.h"
@@ -150,6 +151,31 @@ TEST_F(BulkReadTest, ScatteredValuesArePrefetchedManyAtATime) {
   EXPECT_LT(reads_.bytes, kOrders * kFilePageBytes);
   EXPECT_EQ(reads_.not_prefetched, 0u);
   EXPECT_EQ(reads_.prefetched_max, 64u);
+}
+
+// Half of the places of the simulated disk are never cached.
+TEST_F(BulkReadTest, APageOrManyGetsWaitForTheDiskOnceIn64Rows) {
+  Apply(TableOp{.name = "t", .indexes = {{{"user"}}}});
+  TxnOp gets;
+  for (int i = 100; i < 230; ++i) {
+    const std::string key = "t/" + std::to_string(i);
+    Apply(PutOp{.key = key, .value = R"({"user":1,"note":")" + std::string(200 + i, 'x') + "\"}"});
+    if (i < 200) gets.success.emplace_back(QueryOp{.keys = {.begin = key}});
+  }
+  const auto page = [](bool reverse, uint64_t limit) {
+    return TxnOp{.success = {QueryOp{
+                     .table = "t", .equal = R"({"user":1})", .reverse = reverse, .limit = limit}}};
+  };
+  for (const auto& [txn, waits_max] : {std::pair(page(false, 20), 1), std::pair(page(true, 20), 1),
+                                       std::pair(page(true, 0), 3), std::pair(gets, 2)}) {
+    const auto view = store_->view();
+    TxnReader reader(*view, txn, 0);
+    int waits = 0;
+    for (; !reader.done(); waits += reader.awaits_disk() ? 1 : 0) ASSERT_TRUE(reader.Step().ok());
+    EXPECT_GE(waits, 1);
+    EXPECT_LE(waits, waits_max);
+    EXPECT_TRUE(reader.TakeOutcome() == *ReadTxn(*memory_.store().view(), txn, 0));
+  }
 }
 
 TEST_F(BulkReadTest, TheRowsThatABatchChangesAreReadTogether) {

@@ -115,6 +115,11 @@ TEST(Store, AReadOnlyClusterTakesOnlyTheWritesOfItsOperator) {
   }
   EXPECT_EQ(world.Apply(TxnOp{.success = {RangeRequest{.keys = PrefixRange("a")}}}).error,
             KvError::kNone);
+  const LeaseId lease(7);
+  world.Apply(LeaseGrantOp{.id = lease, .ttl_s = 10});
+  EXPECT_EQ(world.Apply(PutOp{.key = "services/a/b", .lease = lease}).error, KvError::kNone);
+  EXPECT_EQ(world.Apply(PutOp{.key = "services/a/b"}).error, KvError::kReadOnly);
+  EXPECT_EQ(world.Apply(PutOp{.key = "a", .lease = lease}).error, KvError::kReadOnly);
   world.Apply(SettingsOp{{{Setting::kReadOnly, SettingAction::kSet, "false"}}});
   EXPECT_EQ(world.Apply(put).error, KvError::kNone);
 }

@@ -27,7 +27,7 @@ class Http1SessionTest : public testing::Test {
 
   void Open(Http1Options options = {}) {
     session_ = std::make_unique<Http1Session>(
-        options, Http1Session::Environment{&table_, &registry_, &host_, "me"}, kHttp1NowUs);
+        options, Http1Session::Environment{&table_, &registry_, &host_, {"me"}}, kHttp1NowUs);
   }
   std::string SendRequest(const std::string& bytes) {
     if (session_ == nullptr) Open();

@@ -31,7 +31,8 @@ class HealthTest : public testing::Test {
   int Probe(const std::string& path) {
     api_test::RecordingSink sink;
     thread_.Post([&] {
-      (*pages_.Find("GET", path).handler)(net::HttpCall(&sink, {}), {.headers = net::Metadata()});
+      (*pages_.Find("GET", path).handler)(net::HttpCall(&sink, {}),
+                                          {.headers = net::Metadata(), .peer = {}});
     });
     while (!sink.is_done) RunBriefly();
     return sink.status;

@@ -258,7 +258,7 @@ TEST(NodeOptionsOf, ASmallMemberGetsASmallWriteBuffer) {
   Config config;
   config.data_dir = "/";
   disk.SetCapacity(uint64_t{1} << 40);
-  for (const auto& [memory_mib, buffer_mib] : {std::pair(256u, 8u), {512u, 16u}, {65'536u, 16u}}) {
+  for (const auto& [memory_mib, buffer_mib] : {std::pair(256u, 8u), {512u, 16u}, {65'536u, 32u}}) {
     config.limits = ShareMachine({.memory_bytes = uint64_t{memory_mib} << 20, .files = 1'024});
     EXPECT_EQ(EngineOptionsOf(config, &disk, &clock).write_buffer_bytes, buffer_mib << 20);
   }

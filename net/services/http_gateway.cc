@@ -1,4 +1,4 @@
-#include "net/services/json_gateway.h"
+#include "net/services/http_gateway.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -15,6 +15,7 @@
 #include "api/keel/http.pb.h"
 #include "base/check.h"
 #include "base/result.h"
+#include "net/services/connect_messages.h"
 #include "net/services/json_messages.h"
 
 namespace keel::net {
@@ -30,7 +31,9 @@ constexpr size_t kInlineBytesMax = size_t{64} << 10;
 constexpr size_t kStreamsTurnBytes = size_t{128} << 10;
 constexpr size_t kStreamMessageBytesMin = size_t{2} << 10;
 // Estimates the memory of an idle call and its handler.
-constexpr size_t kJsonCallBytes = size_t{4} << 10;
+constexpr size_t kGatewayCallBytes = size_t{4} << 10;
+
+constexpr Metadata::Field kUnbuffered[] = {{"x-accel-buffering", "no"}};  // or nginx delays events
 
 // Refuses requests from origins that are not allowed. A browser sends a simple POST from any web
 // page without a preflight request, and CORS only hides the response from the page.
@@ -41,39 +44,31 @@ Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   return PermissionDenied("web pages of this origin may not use the API: add it to --cors");
 }
 
-Metadata MetadataOf(const Metadata& headers) {
-  Metadata metadata;
-  metadata.Add({"grpcgateway-accept", "*/*"});
-  constexpr std::string_view kForwarded = "grpc-metadata-";
-  for (size_t i = 0; i < headers.size(); ++i) {
-    Metadata::Field field = headers[i];
-    if (field.name.starts_with(kForwarded)) {
-      field.name.remove_prefix(kForwarded.size());
-    } else if (field.name != "authorization" && field.name != "traceparent" &&
-               field.name != "keel-note") {
-      continue;
-    }
-    if (Metadata::MaySend(field)) metadata.Add(field);
-  }
-  return metadata;
-}
-
 }  // namespace
 
 // ---- calls ----
 
-struct JsonRoute {
+struct GatewayRoute {
   std::string_view path;
-  const MethodDescriptor* descriptor = nullptr;
-  const MethodTable::Method* method = nullptr;
+  const MethodDescriptor* descriptor;
+  const MethodTable::Method* method;
+  bool is_connect;
+  bool is_stream = descriptor->server_streaming() || descriptor->client_streaming();
+  const char* content_type = !is_connect ? kJsonType
+                             : is_stream ? kConnectStreamType
+                                         : kConnectType;
+
+  [[nodiscard]] std::string Frame(std::string_view message) const {
+    return is_connect ? ConnectEnvelope(message) : StreamResult(descriptor->output_type(), message);
+  }
 };
 
 // One request, until its response has been passed to the connection.
-struct JsonCall {
-  JsonRoute route;
+struct GatewayCall {
+  GatewayRoute route;
   HttpCall http;
   Metadata metadata;
-  std::string peer;
+  PeerIdentity peer;
   std::string body;                   // until it is parsed
   std::vector<std::string> requests;  // those that the handler has not got, the next one last
   Payload reply;                      // only if the response is not streamed
@@ -84,6 +79,8 @@ struct JsonCall {
   uint64_t began_us = 0;  // on the clock of `counts`
   size_t request_bytes = 0;
   size_t handler_bytes = 0;
+  size_t parts_bytes = 0;  // the size of a reply that is sent in parts
+  TimerId timeout;
   bool is_open = true;
   bool is_cancelled = false;
   bool is_paused = false;
@@ -91,20 +88,18 @@ struct JsonCall {
   bool has_head = false;
   bool is_full = false;
 
-  [[nodiscard]] bool is_stream() const {
-    return route.descriptor->server_streaming() || route.descriptor->client_streaming();
-  }
+  [[nodiscard]] bool is_streamed() const { return route.is_stream || parts_bytes != 0; }
   [[nodiscard]] CallContext context() const {
-    return {.path = route.path, .metadata = metadata, .peer = peer};
+    return {route.path, metadata, peer.address, peer.certificate_name, peer.certificate_key};
   }
   void ReportMemory() const {
     // The handler has a copy of the metadata.
-    http.SetHandlerBytes(kJsonCallBytes + 2 * metadata.MemoryBytes() + request_bytes +
+    http.SetHandlerBytes(kGatewayCallBytes + 2 * metadata.MemoryBytes() + request_bytes +
                          requests.capacity() * sizeof(std::string) + handler_bytes + reply.size());
   }
 };
 
-class JsonGateway::Core final : private CallSink {
+class HttpGateway::Core final : private CallSink {
  public:
   explicit Core(Options options) : options_(std::move(options)) {}
   ~Core() override {
@@ -114,14 +109,18 @@ class JsonGateway::Core final : private CallSink {
 
   [[nodiscard]] const MethodTable& methods() const { return *options_.methods; }
 
-  void Begin(const JsonRoute& route, HttpCall http, const HttpRequest& request) {
+  void Begin(const GatewayRoute& route, HttpCall http, const HttpRequest& request) {
     const CallId id{http.id().connection, StreamId(++last_call_)};
-    JsonCall& call = calls_[id] = {.route = route,
-                                   .http = http,
-                                   .metadata = MetadataOf(request.headers),
-                                   .peer = std::string(request.peer),
-                                   .body = std::string(request.body),
-                                   .request_bytes = request.body.size()};
+    GatewayCall& call =
+        calls_
+            .emplace(id, GatewayCall{.route = route,
+                                     .http = http,
+                                     .metadata = route.is_connect ? request.headers
+                                                                  : MetadataOfJson(request.headers),
+                                     .peer = request.peer,
+                                     .body = std::string(route.is_connect ? "" : request.body),
+                                     .request_bytes = request.body.size()})
+            .first->second;
     if (options_.counts != nullptr) {
       call.counts = options_.counts->Begin(route.method, call.metadata);
       call.began_us = options_.counts->NowUs();
@@ -129,6 +128,13 @@ class JsonGateway::Core final : private CallSink {
     http.Subscribe({.on_writable = alive_.Guard([this, id] { OnWritable(id); }),
                     .on_gone = alive_.Guard([this, id] { Cancel(id); })});
     call.ReportMemory();
+    if (route.is_connect) {
+      const Result<uint64_t> timeout_us = ReadConnectTimeoutUs(request.headers);
+      if (!timeout_us.ok()) return Finish(id, {.status = timeout_us.status()});
+      if (*timeout_us != 0)
+        call.timeout = options_.executor->PostAfter(*timeout_us, [this, id] { Expire(id); });
+      return Run(id, ReadConnectMessages(request, route.is_stream));
+    }
     const JsonSize size = MeasureJson(call.body);
     options_.check_login(call.context(), size == JsonSize::kTiny,
                          alive_.Guard([this, id, size](const Status& login) {
@@ -137,10 +143,10 @@ class JsonGateway::Core final : private CallSink {
   }
 
  private:
-  using Calls = std::map<CallId, JsonCall>;
+  using Calls = std::map<CallId, GatewayCall>;
 
   // Returns the call if its handler may still reply. The pointer is valid until this task ends.
-  [[nodiscard]] JsonCall* Find(CallId id) {
+  [[nodiscard]] GatewayCall* Find(CallId id) {
     const auto found = calls_.find(id);
     return found == calls_.end() || !found->second.is_open ? nullptr : &found->second;
   }
@@ -148,7 +154,7 @@ class JsonGateway::Core final : private CallSink {
   // ---- requests ----
 
   void Parse(CallId id, JsonSize size) {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     if (size != JsonSize::kLarge) {
       return Run(id, ReadMessages(call->route.descriptor, std::exchange(call->body, {})));
@@ -169,7 +175,7 @@ class JsonGateway::Core final : private CallSink {
     const auto next = for_pool_.upper_bound({previous, StreamId(last_call_)});
     const CallId id = next == for_pool_.end() ? *for_pool_.begin() : *next;
     for_pool_.erase(id);
-    JsonCall& call = calls_.at(id);
+    GatewayCall& call = calls_.at(id);
     const MethodDescriptor* const method = call.route.descriptor;
     if (call.is_open) {
       return RunOnPool(
@@ -199,7 +205,7 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void Run(CallId id, Result<std::vector<std::string>> requests) {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     if (!requests.ok()) return Finish(id, {.status = requests.status()});
     const size_t bytes_max = options_.message_bytes_max.bytes();
@@ -224,7 +230,7 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void Deliver(CallId id) {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     while (call->is_open && !call->is_paused && !call->is_half_closed) {
       if (call->requests.empty()) {
@@ -240,40 +246,52 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void ResumeReads(CallId id) override {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr || !std::exchange(call->is_paused, false)) return;
     options_.executor->Post(alive_.Guard([this, id] { Deliver(id); }));
   }
 
   // ---- responses ----
 
-  [[nodiscard]] bool TakesParts(CallId /*id*/) const override { return false; }
-  void BeginParts(CallId /*id*/, size_t /*message_bytes*/) override {
-    KEEL_CHECK(false) << "only a whole message can be converted to JSON";
+  // Only a whole message can be converted to JSON.
+  [[nodiscard]] bool TakesParts(CallId id) const override {
+    return IsOpen(id) && calls_.at(id).route.is_connect && !calls_.at(id).route.is_stream;
+  }
+  void BeginParts(CallId id, size_t message_bytes) override {
+    GatewayCall* const call = Find(id);
+    if (call == nullptr) return;
+    KEEL_CHECK(TakesParts(id) && !call->is_streamed()) << "this reply cannot have parts";
+    call->parts_bytes = message_bytes;
+    if (call->counts != nullptr) options_.counts->Send(call->counts, message_bytes);
   }
 
   [[nodiscard]] WriteResult Write(CallId id, Payload message) override {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return WriteResult::kGone;
     if (!CheckRoom(id)) return WriteResult::kRefused;
-    if (call->counts != nullptr) options_.counts->Send(call->counts, message.size());
-    if (!call->is_stream()) {
+    if (call->counts != nullptr && call->parts_bytes == 0)
+      options_.counts->Send(call->counts, message.size());
+    if (!call->is_streamed()) {
       call->reply = std::move(message);
       return WriteResult::kMore;
     }
     // The head waits for the first message, so that a refused call gets the status of its error.
-    if (!std::exchange(call->has_head, true)) call->http.Begin({.content_type = kJsonType});
+    if (!std::exchange(call->has_head, true))
+      call->http.Begin({.content_type = call->route.content_type,
+                        .headers = kUnbuffered,
+                        .stream_bytes = call->parts_bytes});
     turn_bytes_ += std::max(message.size(), kStreamMessageBytesMin);
     PostTurn();
-    const WriteResult result =
-        call->http.Write(StreamResult(call->route.descriptor->output_type(), message.view()));
+    const WriteResult result = call->route.is_stream
+                                   ? call->http.Write(call->route.Frame(message.view()))
+                                   : call->http.Write(message.view());
     call->is_full = result != WriteResult::kMore;
     return result;
   }
 
   [[nodiscard]] bool CheckRoom(CallId id) override {
-    JsonCall* const call = Find(id);
-    if (call == nullptr || !call->is_stream()) return true;
+    GatewayCall* const call = Find(id);
+    if (call == nullptr || !call->is_streamed()) return true;
     if (call->is_full || !call->http.CheckRoom()) return false;
     if (turn_bytes_ < kStreamsTurnBytes) return true;
     OnWritable(id);
@@ -281,12 +299,12 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void SetOnWritable(CallId id, std::function<void()> on_writable) override {
-    if (JsonCall* const call = Find(id)) call->on_writable = std::move(on_writable);
+    if (GatewayCall* const call = Find(id)) call->on_writable = std::move(on_writable);
   }
 
   // The connection has room for this stream, which now waits for its turn.
   void OnWritable(CallId id) {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     call->is_full = false;
     if (!call->turn.has_value()) call->turn = waiting_.insert(waiting_.end(), id);
@@ -303,7 +321,7 @@ class JsonGateway::Core final : private CallSink {
     turn_bytes_ = 0;
     DestroyEnded();
     while (!waiting_.empty() && turn_bytes_ < kStreamsTurnBytes) {
-      JsonCall& call = calls_.at(waiting_.front());
+      GatewayCall& call = calls_.at(waiting_.front());
       waiting_.pop_front();
       call.turn.reset();
       if (call.handler != nullptr) call.handler->OnWritable();
@@ -312,7 +330,7 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void Finish(CallId id, Ending ending) override {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     const Status& status = ending.status;
     const bool has_message = ending.has_message && status.ok();
@@ -320,27 +338,32 @@ class JsonGateway::Core final : private CallSink {
       options_.counts->Send(call->counts, ending.message.size());
     }
     Close(id, call, status.code());
-    if (!status.ok() && !call->has_head) return Respond(id, ErrorResponse(status));
-    if (!call->is_stream()) {
+    const GatewayRoute& route = call->route;
+    if (!status.ok() && !call->has_head && !(route.is_connect && route.is_stream))
+      return Respond(id, route.is_connect ? ConnectError(status) : ErrorResponse(status));
+    if (!call->is_streamed()) {
       if (has_message) call->reply = std::move(ending.message);
       return Convert(id, call);
     }
-    // The last line of a stream cannot wait for room.
-    std::string last = status.ok() ? std::string() : StreamError(status);
-    if (has_message)
-      last = StreamResult(call->route.descriptor->output_type(), ending.message.view());
-    if (!call->has_head) return Respond(id, {.content_type = kJsonType, .body = std::move(last)});
+    // The end of a stream cannot wait for room. A reply that lacks parts is cut short.
+    std::string last = has_message ? route.Frame(ending.message.view()) : std::string();
+    if (route.is_connect && route.is_stream) last += ConnectEnd(status);
+    if (!route.is_connect && !status.ok()) last = StreamError(status);
+    if (!call->has_head)
+      return Respond(id, {.content_type = route.content_type, .body = std::move(last)});
     call->http.End(last);
     Forget(id);
   }
 
-  void Convert(CallId id, JsonCall* call) {
-    if (call->reply.size() <= kInlineBytesMax) {
-      const Payload reply = std::exchange(call->reply, {});
-      return Respond(id, JsonResponse(call->route.descriptor->output_type(), reply.view()));
+  void Convert(CallId id, GatewayCall* call) {
+    if (!call->route.is_connect && call->reply.size() > kInlineBytesMax) {
+      call->ReportMemory();
+      return AwaitPool(id);
     }
-    call->ReportMemory();
-    AwaitPool(id);
+    const Payload reply = std::exchange(call->reply, {});
+    Respond(id, call->route.is_connect
+                    ? HttpResponse{.content_type = kConnectType, .shared_body = reply}
+                    : JsonResponse(call->route.descriptor->output_type(), reply.view()));
   }
 
   void Respond(CallId id, HttpResponse response) {
@@ -360,35 +383,41 @@ class JsonGateway::Core final : private CallSink {
   }
 
   [[nodiscard]] bool CheckClientReads(CallId id) override {
-    const JsonCall* const call = Find(id);
+    const GatewayCall* const call = Find(id);
     if (call == nullptr) return true;
     // A JSON response is built whole, so a connection gets no large one beside another.
     const bool follows_unary =
         std::any_of(calls_.lower_bound({id.connection, StreamId()}), calls_.find(id),
-                    [](const auto& earlier) { return !earlier.second.is_stream(); });
+                    [](const auto& earlier) { return !earlier.second.route.is_stream; });
     return !follows_unary && call->http.CheckClientReads();
   }
 
   void SetUser(CallId id, std::string_view user) override {
-    if (const JsonCall* const call = Find(id)) call->http.SetUser(user);
+    if (const GatewayCall* const call = Find(id)) call->http.SetUser(user);
   }
 
   void SetHandlerBytes(CallId id, size_t size_bytes) override {
-    JsonCall* const call = Find(id);
+    GatewayCall* const call = Find(id);
     if (call == nullptr) return;
     call->handler_bytes = size_bytes;
     call->ReportMemory();
   }
 
-  void Close(CallId id, JsonCall* call, Code code) {
+  void Close(CallId id, GatewayCall* call, Code code) {
     call->is_open = false;
+    options_.executor->Cancel(call->timeout);
     for_pool_.erase(id);
     if (call->turn.has_value()) waiting_.erase(*call->turn);
     if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
   }
 
+  void Expire(CallId id) {
+    calls_.at(id).is_cancelled = true;
+    Finish(id, {.status = DeadlineExceeded("the call's deadline has passed")});
+  }
+
   void Cancel(CallId id) {
-    if (JsonCall* const call = Find(id)) {
+    if (GatewayCall* const call = Find(id)) {
       Close(id, call, Code::kCancelled);
       call->is_cancelled = true;
     }
@@ -433,24 +462,33 @@ class JsonGateway::Core final : private CallSink {
 
 // ---- paths ----
 
-JsonGateway::JsonGateway(const Options& options) : core_(std::make_unique<Core>(options)) {}
+HttpGateway::HttpGateway(const Options& options) : core_(std::make_unique<Core>(options)) {}
 
-JsonGateway::~JsonGateway() = default;
+HttpGateway::~HttpGateway() = default;
 
-void JsonGateway::AddTo(HttpTable* pages) {
+void HttpGateway::AddTo(HttpTable* pages, Form form) {
   const auto* const pool = google::protobuf::DescriptorPool::generated_pool();
   for (const std::string_view path : core_->methods().Paths()) {
     std::string name(path.substr(1));
     name[name.find('/')] = '.';
     const MethodDescriptor* const method = pool->FindMethodByName(name);
     if (method == nullptr) continue;
-    const JsonRoute route{path, method, core_->methods().Find(path)};
-    const HttpHandler handler =
-        alive_.Guard([this, route, pages](HttpCall call, const HttpRequest& request) {
-          const Status allowed = CheckOrigin(pages->access(), request.headers);
-          if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
-          core_->Begin(route, call, request);
-        });
+    const GatewayRoute route{path, method, core_->methods().Find(path), form == Form::kConnect};
+    const HttpHandler handler = alive_.Guard([this, route, pages](HttpCall call,
+                                                                  const HttpRequest& request) {
+      const Status allowed = CheckOrigin(pages->access(), request.headers);
+      if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
+      if (route.is_connect && request.headers.Find("content-type") != route.content_type) {
+        return call.Respond(
+            {.status = 415, .body = "want the content type " + std::string(route.content_type)});
+      }
+      core_->Begin(route, call, request);
+    });
+    if (route.is_connect) {
+      // Like gRPC, it serves any host name. The check of the origin keeps web pages out.
+      pages->Add({.method = "POST", .path = std::string(path), .checks_host = false}, handler);
+      continue;
+    }
     for (std::string url : method->options().GetRepeatedExtension(api::http_path)) {
       pages->Add({.method = "POST", .path = url}, handler);
       // Older clients use /v3beta/, which etcd still serves.

@@ -33,8 +33,7 @@ class Client(TableCalls):
     It connects when it is first used. It finds all members from any one, sends calls to the leader,
     and repeats them until their timeout; the cluster executes each write once. After a `fork`, it
     works in both processes, and so do its configs and resolvers. Its watches, leases, locks and
-    registrations stay with the parent. For that, this module sets GRPC_POLL_STRATEGY=poll if grpcio
-    is older than 1.60.
+    registrations stay with the parent.
 
     All times are seconds, or a `timedelta`.
 

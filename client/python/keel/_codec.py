@@ -15,6 +15,7 @@ import enum
 import functools
 import json
 import math
+import os
 import re
 import typing
 from typing import Any, Callable, TypeVar
@@ -51,6 +52,7 @@ _ENCODER = json.JSONEncoder(
 )
 # A number keeps all its digits until the type of its field is known.
 _DECODER = json.JSONDecoder(parse_float=decimal.Decimal)
+_MARK = int.from_bytes(os.urandom(7), "big")
 
 
 class _AmbiguousError(ValueError):
@@ -197,6 +199,26 @@ def decode(key: bytes, data: bytes, kind: type[T]) -> T:
         return value
     except Exception as error:  # Constructors and validators raise errors of their own.
         raise _decode_error(key, kind, error) from error
+
+
+def decode_objects(values: list[bytes], kind: Any) -> list[Any] | None:
+    """Parses many dicts or dataclasses with one call. Returns None if each needs `decode`."""
+    is_plain_dataclass = dataclasses.is_dataclass(kind) and not is_model(kind)
+    if not (kind is dict or bool(is_plain_dataclass)) or find_codec(kind):
+        return None
+    try:
+        # The marks show that no value has been split or merged with its neighbour.
+        text = (b"[%b]" % (b",%d," % _MARK).join(values)).decode()
+        items = json.loads(text) if kind is dict else _DECODER.decode(text)
+        documents: list[Any] = items[::2]
+        if items[1::2] != [_MARK] * (len(values) - 1) or set(map(type, documents)) != {dict}:
+            return None
+        if kind is dict:
+            return documents
+        hints = find_fields(kind)
+        return [_from_fields(each, kind, hints, False) for each in documents]
+    except Exception:  # Constructors raise errors of their own.
+        return None
 
 
 def decode_json(key: bytes, text: str, kind: type[T]) -> T:
@@ -360,11 +382,13 @@ def _from_fields(document: dict[str, Any], kind: Any, hints: dict[str, Any], str
     # versions of a program work together.
     arguments: dict[str, Any] = {}
     others: dict[str, Any] = {}
+    fields = kind.__dataclass_fields__
     for name, hint in hints.items():
         if name in document:
-            target = arguments if kind.__dataclass_fields__[name].init else others
+            target, value = arguments if fields[name].init else others, document[name]
             try:
-                target[name] = from_json(document[name], hint, strict)
+                is_plain = type(value) is hint and hint in PLAIN  # This saves a call.
+                target[name] = value if is_plain else from_json(value, hint, strict)
             except (TypeError, ValueError) as error:
                 wrapper = ModelError if isinstance(error, ModelError) else ValueError
                 raise wrapper(f"{name}: {error}") from error

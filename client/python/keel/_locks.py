@@ -300,7 +300,7 @@ class _Observer(Generic[T]):
             try:
                 reply = await _read_first(self._store, self._queue)
             except UnavailableError:
-                if self._store.engine.cluster.discovery.connected.is_set:
+                if self._store.engine.cluster.discovery.is_connected:
                     continue  # Like a watch, an observer outlasts any outage.
                 raise
             except LoginError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -143,6 +144,7 @@ class TxnResult:
         return self.succeeded
 
 
+@functools.cache
 def txn_method(*, writes: bool, is_long: bool = False) -> Method[pb.TxnResponse]:
     return Method(TXN, pb.TxnResponse, writes, is_long=is_long)
 

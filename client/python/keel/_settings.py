@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -71,14 +70,6 @@ class Address(NamedTuple):
             f"invalid endpoint {text!r}: want HOST:PORT, http://HOST:PORT or https://HOST:PORT"
         )
 
-    @property
-    def target(self) -> str:
-        """The address in gRPC's syntax."""
-        try:
-            return f"ipv{ipaddress.ip_address(self.host).version}:{self}"
-        except ValueError:
-            return f"dns:///{self}"
-
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
@@ -124,7 +115,7 @@ def _read_switch(name: str, default: bool) -> bool:
 def _read_tls() -> Tls | None:
     if _read_switch("INSECURE_SKIP_TLS_VERIFY", False):
         raise InvalidArgumentError(
-            "KEELCTL_INSECURE_SKIP_TLS_VERIFY is set, but grpcio always verifies certificates: "
+            "KEELCTL_INSECURE_SKIP_TLS_VERIFY is set, but this library verifies certificates: "
             "unset it, and set KEELCTL_CACERT"
         )
     files = [_read_variable(name) or None for name in ("CACERT", "CERT", "KEY")]

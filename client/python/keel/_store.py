@@ -82,7 +82,7 @@ class Store:
             self._is_closed = True
         engine = self._engine
         if engine is not None and not engine.thread.is_inherited:
-            engine.post(engine.close)
+            engine.close()
             if await self.waiter.wait(engine.thread.stopped, _CLOSE_WAIT_S):
                 engine.thread.join()
                 self._finalizer()

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Generic, TypeVar, Union, overload
 
 from . import _proto as pb
-from ._codec import check_value_type, decode, decode_json, encode_json
+from ._codec import check_value_type, decode, decode_json, decode_objects, encode_json
 from ._errors import DecodeError, InvalidArgumentError
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
 from ._number import Number, Reference, find_pending
@@ -121,7 +121,12 @@ class Table(Generic[T]):
         return self._prefix + encode_id(id), []
 
     def _read_rows(self, result: pb.QueryResponse, inserts: Sequence[Reference]) -> list[Row[T]]:
-        rows = [self._read_row(kv.key, kv.value, inserts) for kv in result.rows]
+        kvs, start = list(result.rows), len(self._prefix)
+        if values := decode_objects([kv.value for kv in kvs], self.type):
+            ids = [_decode_id(kv.key[start:], inserts) for kv in kvs]
+            rows = list(map(Row, ids, values))
+        else:
+            rows = [self._read_row(kv.key, kv.value, inserts) for kv in kvs]
         for each in result.pending_fields:
             if not isinstance(row := rows[each.row], _UnreadableRow):
                 set_field(row.value, each.reference.field, inserts[each.reference.insert])

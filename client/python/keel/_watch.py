@@ -6,7 +6,7 @@ import copy
 import time
 import weakref
 from collections.abc import AsyncIterator, Generator, Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any, Callable, Generic, TypeVar
 
 from . import _proto as pb
 from ._codec import check_value_type
@@ -33,18 +33,12 @@ class Watcher(Generic[T]):
         self._store, self._type = store, type
         self._begin, end = to_bounds(keys)
         self._engine = engine = store.engine
+        engine.check_thread()
         self._subscription = Subscription(
             self._begin, end, check_integer(start, "start", 0), previous
         )
         self._is_added = self._is_closed = False
-        # A program that leaves its loop and forgets the watch must not keep it running.
-        self._remove = weakref.finalize(
-            self,
-            engine.post,
-            engine.watches.remove,
-            self._subscription,
-            ClosedError("the watch is closed"),
-        )
+        self._remove: Callable[[], object] = lambda: None
 
     async def _add(self) -> None:
         """Starts the watch in the background."""
@@ -56,8 +50,13 @@ class Watcher(Generic[T]):
             if not subscription.next_revision:
                 subscription.next_revision = header.revision + 1
                 subscription.home = HomeCluster(header.cluster_id)
-        if not self._is_added:
+        if not self._is_added and not self._is_closed:
             self._is_added = True
+            # A program that leaves its loop and forgets the watch must not keep it running.
+            closed = ClosedError("the watch is closed")
+            self._remove = weakref.finalize(
+                self, engine.post, engine.watches.remove, subscription, closed
+            )
             if not engine.post(engine.watches.add, subscription):
                 raise engine.closed_error()
 
@@ -67,9 +66,12 @@ class Watcher(Generic[T]):
         try:
             await self._add()
             if not await self._store.waiter.wait(subscription.created, timeout_s):
+                failure = self._engine.cluster.last_failure
+                cause = (
+                    f"the last failure was at {failure}" if failure else "does a proxy buffer it?"
+                )
                 raise UnavailableError(
-                    f"no member has accepted the watch within {timeout_s:g} s; "
-                    f"the last failure was at {self._engine.cluster.last_failure or 'none'}"
+                    f"no member has accepted the watch within {timeout_s:g} s; {cause}"
                 )
             if subscription.error is not None and not subscription.was_accepted:
                 raise copy.copy(subscription.error)

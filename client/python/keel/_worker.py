@@ -33,12 +33,14 @@ T = TypeVar("T")
 
 _log = logging.getLogger("keel")
 
-_ROUND_S = 10.0
+_ROUND_S = AWAIT_TASK.wait_s
 
 
-async def _write(engine: Engine, operation: pb.RequestOp, timeout_s: float) -> pb.ResponseOp:
+async def _write(
+    engine: Engine, operation: pb.RequestOp, timeout_s: float, waiter: Waiter = ASYNCIO
+) -> pb.ResponseOp:
     request = pb.TxnRequest(success=[operation])
-    return (await engine.call(ASYNCIO, txn_method(writes=True), request, timeout_s)).responses[0]
+    return (await engine.call(waiter, txn_method(writes=True), request, timeout_s)).responses[0]
 
 
 async def _await_task(engine: Engine, waiter: Waiter, queue: str, wait_s: float) -> bool:
@@ -53,14 +55,16 @@ async def _claim_now(store: Store, queue: Queue[T], duration_ms: int) -> Task[T]
     engine, timeout_s = store.engine, store.settings.timeout_s
     operation = pb.RequestOp(request_claim={"queue": queue.name, "duration_ms": duration_ms})
 
-    async def send() -> Task[T] | None:
-        reply = (await _write(engine, operation, timeout_s)).response_claim
+    async def send(waiter: Waiter = ASYNCIO) -> Task[T] | None:
+        reply = (await _write(engine, operation, timeout_s, waiter)).response_claim
         return Task(queue, reply.task) if reply.HasField("task") else None
 
     async def release() -> None:
         if task := await claiming.join(ASYNCIO):
             await _write(engine, make_settle(task, RELEASE).operation, timeout_s)
 
+    if store.waiter.blocks:
+        return await send(store.waiter)
     claiming = _Background(engine, send)
     try:
         await store.waiter.wait(claiming.ended)
@@ -127,6 +131,7 @@ class WorkLoop(Generic[T]):
         self.stopping = Signal()
         self._reported: set[type] = set()  # the kinds of error since the last success
         self._store, self._engine = store, store.engine
+        self._engine.check_thread()
         self._queue, self._function = queue, function
         self._duration_ms = to_ms(duration, "duration")
         self._timeout_s = store.timeout_s(timeout)

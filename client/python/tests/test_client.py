@@ -33,18 +33,35 @@ def test_many_watches_share_one_stream(client):
     assert [next(watch).value for watch in watches] == list(range(100))
 
 
-def test_forgotten_watches_and_clients_end_their_threads(member):
-    def count(name):
-        gc.collect()
-        return sum(thread.name == name for thread in threading.enumerate())
+WATCHERS = "etcd_debugging_mvcc_watcher_total"
 
-    client = keel.Client(member.endpoint)
+
+def test_calls_need_neither_a_thread_nor_grpcio(run_python):
+    program = """if True:
+        import asyncio, sys, threading, keel
+        sys.modules["grpc"] = None
+        threading.Thread.start = None
+        client, queue = keel.Client(), keel.Queue("threadless")
+        client.create(queue)
+        client.enqueue(queue, "task")
+        client.finish(client.claim(queue, wait=60))
+        print(client.add("n"), asyncio.run(keel.AsyncClient().add("n")))
+    """
+    assert run_python("-c", program) == "1 2\n"
+
+
+def test_forgotten_watches_and_clients_end_their_threads(member):
+    def count_threads():
+        gc.collect()
+        return sum(thread.name == "keel-client" for thread in threading.enumerate())
+
+    before, client = count_threads(), keel.Client(member.endpoint)
     watch = client.watch("a")
-    wait_for("both run", lambda: (count("keel-watch"), count("keel-client")) == (1, 2))
+    assert (member.metric(WATCHERS), count_threads()) == (1, before + 1)
     del watch
-    wait_for("the stream ends", lambda: count("keel-watch") == 0)
+    wait_for("the stream ends", lambda: member.metric(WATCHERS) == 0)
     del client
-    wait_for("the client ends", lambda: count("keel-client") == 1)
+    wait_for("the client ends", lambda: count_threads() <= before)
 
 
 def test_closing_ends_a_blocked_call_and_a_blocked_watch(member, client, request):
@@ -62,7 +79,7 @@ def test_closing_ends_a_blocked_call_and_a_blocked_watch(member, client, request
     threads = [threading.Thread(target=run, args=[each]) for each in functions]
     for thread in threads:
         thread.start()
-    wait_for("the call is late", lambda: client._store.engine.retriers)
+    wait_for("the call has begun", lambda: client._store.engine.cluster.slots._holders)
     client.close()
     for thread in threads:
         thread.join()
@@ -215,7 +232,7 @@ def test_a_call_notices_a_fork_that_has_run_no_hooks(run_python):
         import os, keel
         client = keel.Client()
         lease, session = client.lease(3600), client._store.engine.cluster.session
-        os.getpid = lambda: 0
+        os.getpid = lambda: 1
         total = client.add("n")
         print(total, lease.alive, client._store.engine.cluster.session is session, flush=True)
         os._exit(0)

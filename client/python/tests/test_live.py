@@ -161,8 +161,6 @@ def test_the_second_program_of_the_readme_serves_a_request(run_python):
 
 
 def test_a_child_follows_config_and_services_and_leaves_the_registration_alone(
-    environment, run_python
+    run_python,
 ):
-    # grpcio 1.51 sometimes logs a cancelled timer as an error when it shuts down.
-    environment["GRPC_VERBOSITY"] = "NONE"
     run_python(LIBRARY / "tests/forking_live.py")

@@ -2,15 +2,18 @@
 
 import asyncio
 import concurrent.futures
+import signal
+import socket
 import threading
 from unittest import mock
 
 import pytest
 
 import keel
-from keel._core import transport
+from keel._core import call, transport
 from keel._core.failure import Failure
 from keel._core.leases import LeaseKeeper
+from keel._core.sender import Sender
 from keel._core.session import Session
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
@@ -19,53 +22,31 @@ from tests.support.proxy import Proxy
 pytestmark = pytest.mark.usefixtures("client")
 
 
-def patch_next_put(client, instead):
-    """Makes a put call `instead` while it holds a lock that its channel needs for closing.
-    Returns an event that is set when the channel is closed."""
-    client.put("a", 1)
-    (connection,) = client._store.engine.cluster.connector._current.values()
-    channel, lock = connection.borrow(), threading.RLock()
-    raw = channel.raw
-    is_closed = threading.Event()
-
-    def close():
-        with lock:
-            raw.close()
-            is_closed.set()
-
-    channel.raw = mock.Mock(close=close)
-    channel["/etcdserverpb.KV/Put"] = lambda *_: lock.acquire() and instead(lock)
-    connection.give_back(channel)
-    return is_closed
-
-
-def test_an_interrupt_that_leaves_a_channel_locked_does_not_stop_the_client(client):
-    def interrupt(lock):
-        raise KeyboardInterrupt
-
-    is_closed = patch_next_put(client, interrupt)
-    # A late attempt could be cancelled before the interrupt.
-    with mock.patch.object(transport.Attempt, "cancel"):
+def test_an_interrupt_during_a_call_leaves_its_reply_to_nobody(client):
+    client.put("a", "of the interrupted call")
+    with mock.patch("keel._core.waiting._block_on_sockets", side_effect=KeyboardInterrupt):
         with pytest.raises(KeyboardInterrupt):
+            client.get("a")
+    assert client.get("b") is None
+    assert not client._store.engine.cluster.slots._holders
+
+
+def test_a_signal_handler_can_close_the_client_in_the_middle_of_a_call(member, client, request):
+    client.lease(3600)
+    member.freeze()
+    request.addfinalizer(member.wake)
+    old = signal.signal(signal.SIGUSR1, lambda *_: client.close())
+    request.addfinalizer(lambda: signal.signal(signal.SIGUSR1, old))
+    step = transport.Exchange.step
+
+    def step_and_signal(exchange):
+        step(exchange)
+        if threading.current_thread() is threading.main_thread():
+            signal.raise_signal(signal.SIGUSR1)
+
+    with mock.patch.object(transport.Exchange, "step", step_and_signal):
+        with pytest.raises(keel.OutcomeUnknownError, match="closed"):
             client.put("a", 2)
-    assert is_closed.is_set()
-    assert client.add("n") == 1
-
-
-def test_a_signal_handler_can_close_the_client_in_the_middle_of_a_call(client):
-    def handle(lock):
-        try:
-            client.close()
-            wait_for("the engine stops", lambda: thread.stopped.is_set)
-        finally:
-            lock.release()
-        raise SystemExit
-
-    thread = client._store.engine.thread
-    is_closed = patch_next_put(client, handle)
-    with pytest.raises(SystemExit):
-        client.put("a", 2)
-    wait_for("the channel is closed", is_closed.is_set)
 
 
 def test_an_interrupt_leaks_no_sequence(client):
@@ -81,32 +62,19 @@ def test_an_interrupt_leaks_no_sequence(client):
     wait_for("all is acknowledged", lambda: session._acknowledged == session._last)
 
 
-def test_only_the_first_fork_waits_long_for_the_channel_of_another_library(run_python):
-    program = """if True:
-        import os, keel
-        from keel._core import fork
-        # A fork during gRPC's shutdown can hang, so this only pretends to wait in vain.
-        wait = fork._wait_until
-        fork._wait_until = lambda met, *limit: print(*limit, end="") or wait(met, 60) and False
-        client = keel.Client()
-        for _ in range(2):
-            client.get("a")
-            os.fork() or os._exit(0)
-            print()
-    """
-    assert run_python("-W", "ignore", "-c", program).split() == ["2.0", "0.05"]
-
-
 def test_a_watch_that_a_busy_member_rejects_is_created_later(client):
     watches = client._store.engine.watches
-    create, rejections = watches._on_created, iter(range(6))
+    receive, rejections = watches._receive, iter(range(6))
+    text = "etcdserver: too many requests"
+    rejection = keel._proto.WatchResponse(created=True, canceled=True, cancel_reason=text)
 
-    def reject(subscription, reply):
-        if next(rejections, None) is not None:
-            reply.canceled, reply.cancel_reason = True, "etcdserver: too many requests"
-        create(subscription, reply)
+    def reject(subscription, member, message):
+        is_rejected = next(rejections, None) is not None
+        return receive(
+            subscription, member, rejection.SerializeToString() if is_rejected else message
+        )
 
-    with mock.patch.object(watches, "_on_created", reject), client.watch("a") as watch:
+    with mock.patch.object(watches, "_receive", reject), client.watch("a") as watch:
         client.put("a", "seen")
         assert next(watch).value == "seen"
 
@@ -121,17 +89,126 @@ def test_a_watch_in_the_future_lets_the_others_advance(client):
         assert next(future).revision == start
 
 
-def test_a_write_is_repeated_after_a_proxy_has_answered_404(client):
-    accept, failures = transport.Attempt._accept, ["Received http2 header with status: 404"]
+@pytest.mark.parametrize(
+    "response",
+    [
+        b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n",
+        b"HTTP/1.0 502 Bad Gateway\r\n\r\n<html>",
+        b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\ncontent-length: 2\r\n\r\nhi",
+        b"HTTP/1.1 200 OK\r\ncontent-type: application/proto\r\n\r\n",
+        b"HTTP/1.1 200 OK\r\ncontent-type: application/proto\r\ntransfer-encoding: x\r\n\r\nz\r\n",
+        b"SSH-2.0\r\n\r\n",
+    ],
+)
+def test_a_write_is_repeated_after_a_response_that_is_not_from_keel(client, response):
+    receive, responses = transport.Exchange._receive, [response]
 
-    def refuse(attempt, reply):
-        accept(attempt, reply)
-        if attempt._path.endswith("/Txn") and failures:
-            attempt.failure = Failure("UNIMPLEMENTED", failures.pop())
+    def replace(exchange):
+        data = yield from receive(exchange)
+        return responses.pop() if responses and "keel-session" in dict(exchange.metadata) else data
 
-    with mock.patch.object(transport.Attempt, "_accept", refuse):
+    with mock.patch.object(transport.Exchange, "_receive", replace):
         assert client.add("n") == 1
-    assert not failures
+    assert not responses
+
+
+def test_a_call_and_a_watch_leave_a_dead_connection_to_their_only_address(member, monkeypatch):
+    def hold(_):
+        if threading.current_thread() in dead:
+            may_pass.wait()
+        seen.add(threading.current_thread())
+
+    monkeypatch.setattr(call, "STALL_S", 0.5)
+    monkeypatch.setattr("keel._core.watches.STALL_S", 4)
+    seen, dead, may_pass = set(), set(), threading.Event()
+    with Proxy(member.endpoint, before_replying=hold) as proxy:
+        try:
+            with (
+                keel.Client(proxy.endpoint, discover=False) as client,
+                client.watch("n", int) as watch,
+            ):
+                client.put("a", 1)
+                dead |= seen
+                assert client.add("n") == next(watch).value == 1
+        finally:
+            may_pass.set()
+
+
+def test_a_name_may_resolve_slowly_and_have_dead_addresses(member):
+    look_up, may_answer, outage = socket.getaddrinfo, threading.Event(), []
+
+    def resolve(host, port, family, kind, protocol=0, flags=0):
+        if not flags and host == "slow.test":
+            may_answer.wait()
+        if not flags and host == "several.test" and not outage:
+            return look_up("127.0.0.1", 1, family, kind) + look_up("127.0.0.1", port, family, kind)
+        return look_up(host, port, family, kind, protocol, flags or socket.AI_NUMERICHOST)
+
+    port = member.endpoint.partition(":")[2]
+    with mock.patch.object(socket, "getaddrinfo", resolve):
+        with keel.Client(f"slow.test:{port},several.test:{port}", discover=False) as client:
+            assert client.add("n") == 1
+            for each in client._store.engine.cluster.members.all:
+                each.pool.drop_idle()
+            outage.append("the name is no longer known")
+            assert client.add("n") == 2
+        may_answer.set()
+
+
+def test_a_cancelled_call_keeps_its_connection_and_sends_nothing_more(member, client):
+    async def cancel(coroutine):
+        task = asyncio.ensure_future(coroutine)
+        await asyncio.sleep(0)
+        task.cancel()
+        await asyncio.wait([task])
+
+    async def main():
+        async with keel.AsyncClient(member.endpoint) as other:
+            cluster = other._store.engine.cluster
+            await other.put("a", 1)
+            cluster.members.all[0].pool.drop_idle()
+            with mock.patch.object(transport.Exchange, "_connect", connect_slowly):
+                await cancel(other.put("a", 2))
+            await cancel(other.get("a"))
+            attempts = set(cluster._abandoned)
+            while cluster._abandoned:
+                assert await other.get("b") is None
+            assert len(attempts) == 2 and not any(each._socket or each.failure for each in attempts)
+
+    def connect_slowly(exchange):
+        yield from connect(exchange)
+        exchange.wants_to_write = True
+        yield
+
+    connect = transport.Exchange._connect
+    asyncio.run(main())
+    assert client.get("a", int) == 1
+
+
+def test_watches_leave_half_of_the_files_to_the_rest(client):
+    with mock.patch("os.sysconf", return_value=4), client.watch("a"), client.watch("b"):
+        with pytest.raises(keel.KeelError, match="ulimit -n"):
+            client.watch("c")
+
+
+def test_asyncio_works_on_a_loop_that_cannot_watch_sockets(member):
+    async def main():
+        asyncio.get_running_loop().add_reader = mock.Mock(side_effect=NotImplementedError)
+        async with keel.AsyncClient(member.endpoint) as client:
+            return await client.add("n")
+
+    assert asyncio.run(main()) == 1
+
+
+def test_one_call_is_enough_to_outlive_the_only_endpoint(keeld):
+    with Cluster(keeld, 3, extra=["--bcrypt-cost=4"]) as cluster:
+        for command in "user add root:pw", "user grant-role root root", "auth enable":
+            cluster.etcdctl(*command.split())
+        seed = cluster.members[0]
+        with keel.Client(seed.endpoint, user="root", password="pw", timeout=120) as client:
+            client.get("a")
+            seed.kill()
+            assert client.add("n") == 1
 
 
 def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, member):
@@ -141,14 +218,14 @@ def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, memb
         cluster.start(advertise_client_urls=f"{alias},{member.client_url}")
         for command in "user add root:pw", "user grant-role root root", "auth enable":
             cluster.etcdctl(*command.split())
-        spy = mock.patch("keel._core.sender.Attempt", wraps=transport.Attempt)
+        spy = mock.patch.object(Sender, "send", autospec=True, side_effect=Sender.send)
         with spy as attempts, keel.Client(own.endpoint, user="root", password="pw") as client:
 
             def sent_to_stranger():
                 return [
-                    call.args[3]
-                    for call in attempts.call_args_list.copy()
-                    if str(call.args[0]._address) == member.endpoint
+                    each.args[4]
+                    for each in attempts.call_args_list.copy()
+                    if str(each.args[1].address) == member.endpoint
                 ]
 
             def has_alias():
@@ -161,7 +238,8 @@ def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, memb
 
 def test_an_address_that_passes_to_a_cluster_with_logins_is_left(keeld):
     def count_voters():
-        engine.post(engine.cluster.discovery.refresh)
+        engine.cluster.discovery.refresh()
+        client.get("a")
         return len(engine.cluster.members.voters())
 
     with Cluster(keeld, 1, extra=["--bcrypt-cost=4"]) as stranger:
@@ -200,9 +278,8 @@ def test_a_watch_outlasts_too_many_wrong_passwords(client):
     async def log_in():
         if refusals:
             raise refusals.pop()
-        login.is_needed = False
 
-    login.task, login.is_needed = mock.Mock(join=log_in), True
+    login.log_in, login.is_needed = log_in, True
     with client.watch("a", start=revision) as watch:
         assert next(watch).value == "seen"
 
@@ -234,7 +311,7 @@ def test_a_client_that_is_being_closed_joins_no_queue(member, client):
     other.lease(3600)
     engine = other._store.engine
     with mock.patch.object(LeaseKeeper, "try_to_revoke", revoke_late):
-        engine.post(engine.close)
+        engine.close()
         try:
             wait_for("it is being closed", lambda: engine.is_closing)
             with pytest.raises(keel.ClosedError):

@@ -197,7 +197,8 @@ def hold_claims(client, monkeypatch):
         reply = await call(*arguments)
         if "response_claim" in str(reply) and "attempts" in str(reply):
             has_claimed.set()
-            await asyncio.to_thread(may_return.wait)
+            while not may_return.is_set():
+                await arguments[0].sleep(0.01)
         return reply
 
     monkeypatch.setattr(engine, "call", call_and_hold)

@@ -69,11 +69,11 @@ finally:
     run_python("-W", "ignore", "-c", program)
 
 
-def test_a_client_that_is_older_than_the_patches_of_gevent_says_so(run_python):
+def test_a_thread_that_is_older_than_the_patches_of_gevent_says_so(run_python):
     program = """
 import keel, os, pytest
 client = keel.Client(connect_timeout=120)
-client.get("key")
+client.watch("key").close()
 from gevent import monkey
 monkey.patch_all(ssl=False)
 with pytest.raises(keel.UnsupportedError, match="patch_all"):

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from serving import serve
 
+import keel
 from tests.support.adaptive_timeout import wait_for
 from tests.support.settings import ROOT
 
@@ -17,19 +18,21 @@ LIBRARY = ROOT / "client/python"
 
 
 APPLICATION = """
-import asyncio, os, threading, time, keel
+import asyncio, os, threading, keel
 
 client, async_client = keel.Client(), keel.AsyncClient()
 client.put("shop/greeting", "old")
 asyncio.run(async_client.put("count", 0))
-lease = client.lease(3600)
 config = client.load_config("shop/", dict)
-
-def hold_the_gil(until):
-    while time.monotonic() < until:
-        pass
-
-threading.Thread(target=hold_the_gil, args=[time.monotonic() + 1]).start()
+client.register("shop", "uwsgi:1")
+resolver = client.resolve("shop")
+for needs_thread in client.lease, lambda: client.watch("a"), lambda: client.lock("a"):
+    try:
+        needs_thread()
+        raise AssertionError
+    except keel.UnsupportedError as error:
+        assert "--lazy-apps" in str(error)
+assert threading.active_count() == 1
 
 def application(environment, start_response):
     start_response("200 OK", [])
@@ -38,7 +41,6 @@ def application(environment, start_response):
         return [config.current().value["greeting"].encode()]
     if path == "/process":
         return [b"%d" % os.getpid()]
-    assert not lease.alive
     number = client.add("count")
     asyncio.run(async_client.put(f"orders{path}", number))
     return [b"%d" % number]
@@ -51,7 +53,7 @@ def url(client, environment, tmp_path, flags):
     (tmp_path / "shop.py").write_text(APPLICATION)
     # uWSGI embeds the system's Python, which cannot load the packages of another version.
     paths = [str(LIBRARY), sysconfig.get_path("platlib") if sys.base_prefix == "/usr" else ""]
-    command = ["uwsgi_python3", "--master", "--need-app", "--disable-logging", *flags]
+    command = ["uwsgi_python3", "--need-app", "--enable-threads", "--disable-logging", *flags]
     command += ["--wsgi-file=shop.py", "--http-socket=fd://FD"]
     variables = {**environment, "HOME": str(tmp_path), "PYTHONPATH": ":".join(paths)}
     with serve(command, tmp_path, variables) as address:
@@ -71,15 +73,29 @@ def check_orders(client, url):
     assert [client.get(f"orders/{each}", int) for each in range(100)] == numbers
 
 
-@pytest.mark.parametrize("flags", [["--processes=3"]])
-def test_every_order_of_every_worker_is_stored_with_its_own_number(client, url):
+@pytest.mark.parametrize(
+    "flags", [["--processes=1"], ["--processes=3"], ["--master", "--processes=24"]]
+)
+def test_every_order_of_every_worker_is_stored_with_its_own_number(member, client, url, flags):
     check_orders(client, url)
-
-
-@pytest.mark.parametrize("flags", [["--threads=4"]])
-def test_a_worker_that_replaces_another_writes_and_follows_its_config(client, url):
-    os.kill(worker := int(fetch(url, "process")), signal.SIGKILL)
-    wait_for("the worker is gone", lambda: not os.path.exists(f"/proc/{worker}"))
     client.put("shop/greeting", "new")
-    wait_for("the worker has the change", lambda: fetch(url, "greeting") == "new")
+    workers = int(flags[-1].partition("=")[2])
+
+    def count_current():
+        reports = [each.value for each in client.scan("__keel/instances/shop/", dict)]
+        return sum(each["version"] == version for each in reports)
+
+    with keel.Client(member.endpoint) as other:
+        version = other.load_config("shop/", dict).current().version
+    wait_for("every worker follows the config", lambda: count_current() == workers)
+    assert client.get("services/shop/uwsgi:1")
+
+
+@pytest.mark.parametrize("flags", [["--master", "--threads=4"]])
+def test_a_worker_that_replaces_another_writes_and_follows_its_config(client, url):
+    worker = int(fetch(url, "process"))
+    client.put("shop/greeting", "new")
+    os.kill(worker, signal.SIGKILL)
+    wait_for("the worker is gone", lambda: not os.path.exists(f"/proc/{worker}"))
+    assert fetch(url, "greeting") == "new"  # The master has only the old one.
     check_orders(client, url)

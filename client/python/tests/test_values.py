@@ -19,7 +19,7 @@ from unittest import mock
 import pytest
 
 import keel
-from keel._codec import decode, encode
+from keel._codec import decode, decode_objects, encode
 from keel._core.hedging import Hedging, Latency
 from keel._core.methods import RANGE
 from keel._core.session import Session
@@ -277,9 +277,15 @@ def test_a_codec_stores_what_would_be_refused():
         decode(b"k", b"1/0", Fraction)
 
 
+def test_the_rows_of_a_page_never_run_into_each_other():
+    assert decode_objects([b'{"a":1.5}', b"{}"], dict) == [{"a": 1.5}, {}]
+    for values in [b'{"a":[1', b"2]},{},{}"], [b"{},{}"], [b"{}", b"null"], [b"{}", b""], [b"\xff"]:
+        assert decode_objects(values, dict) is None
+
+
 def test_endpoints_have_a_default_port_and_scheme():
     assert Address.parse("db", True) == ("db", 2379, True)
-    assert Address.parse("http://[::1]:5/", True).target == "ipv6:[::1]:5"
+    assert str(Address.parse("http://[::1]:5/", True)) == "[::1]:5"
 
 
 def test_invalid_settings_fail_in_the_constructor():

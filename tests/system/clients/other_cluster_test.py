@@ -2,7 +2,11 @@
 
 import concurrent.futures
 import contextlib
+import http.client
+import http.server
 import re
+import select
+import socket
 
 import grpc
 import pytest
@@ -10,12 +14,37 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.ports import free_ports
-from tests.support.proxy import Proxy
+from tests.support.proxy import Proxy, start_thread
 from tests.support.settings import program_path
 from tests.system.clients.direct import Gateway
 from tests.system.clients.drivers import REPLY_TIMEOUT_S, CallError, fails
 
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
+
+
+class Forwarder(http.server.BaseHTTPRequestHandler):
+    """Passes a connection of HTTP/2 to the balancer's server for gRPC, and each request of HTTP/1.1 to its target."""
+
+    protocol_version = "HTTP/1.1"
+
+    def handle(self):
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            if self.request.recv(3, socket.MSG_PEEK | socket.MSG_WAITALL) != b"PRI":
+                return super().handle()
+            with socket.create_connection(self.server.grpc_address.split(":")) as inner:
+                inner.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                while data := (ready := select.select([inner, self.request], [], [])[0][0]).recv(1 << 16):
+                    (self.request if ready is inner else inner).sendall(data)
+
+    def do_POST(self):
+        with contextlib.closing(http.client.HTTPConnection(self.server.balancer.target.endpoint)) as inner:
+            inner.request("POST", self.path, self.rfile.read(int(self.headers["content-length"])), dict(self.headers))
+            response = inner.getresponse()
+            head = f"HTTP/1.1 {response.status} -\r\ncontent-type: {response.getheader('content-type')}\r\ntransfer-encoding: chunked\r\n\r\n"
+            self.wfile.write(head.encode())
+            while data := response.read1():
+                self.wfile.write(b"%x\r\n%b\r\n" % (len(data), data))
+            self.wfile.write(b"0\r\n\r\n")
 
 
 class Balancer(grpc.GenericRpcHandler):
@@ -28,7 +57,12 @@ class Balancer(grpc.GenericRpcHandler):
         self._server.add_insecure_port(address)
         self._server.start()
         stack.callback(self._server.stop, None)
-        self.proxy = stack.enter_context(Proxy(address))
+        front = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Forwarder))
+        front.balancer, front.grpc_address = self, address
+        front.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        start_thread(front.serve_forever, 0.05)
+        stack.callback(front.shutdown)
+        self.proxy = stack.enter_context(Proxy(f"127.0.0.1:{front.server_port}"))
         self.endpoint = self.proxy.endpoint
 
     def service(self, handler_call_details):

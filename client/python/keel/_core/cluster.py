@@ -2,81 +2,121 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
+import math
 import time
 from typing import Any
 
 from .. import _proto as pb
-from .._errors import UnavailableError
 from .._settings import Settings
+from .chores import Chore, Chores, pause
 from .discovery import Discovery
 from .failure import OTHER_CLUSTER, Failure
 from .hedging import Hedging
 from .login import Login
-from .loop import LoopThread
 from .members import Member, Members
-from .methods import OPEN_SESSION, Method, OwnCall
+from .methods import AUTHENTICATE, OPEN_SESSION, Method, OwnCall
 from .sender import Sender
-from .session import Session
+from .session import Session, Slots
 from .silence import SilenceDetector
-from .transport import Attempt, Connection, Connector
-from .waiting import SharedTask, backoff_s
+from .tls import TlsFiles
+from .transport import Exchange
 
 _log = logging.getLogger("keel")
 
+# So many attempts of ended calls may run on, for this time.
+_ABANDONED_MAX = 100
+_ABANDONED_S = 1.0
+
 
 class Cluster:
-    """Any thread may read the fields, and use `note_reply`."""
-
-    def __init__(
-        self, settings: Settings, connector: Connector, thread: LoopThread, call: OwnCall
-    ) -> None:
-        self.connector = connector
-        self.thread = thread
+    def __init__(self, settings: Settings, files: TlsFiles, call: OwnCall) -> None:
+        self._call = call
+        self.chores = Chores(self._tick)
         self.members = Members(settings.seeds)
         self.hedging = Hedging()
-        # The members may have refused discovery for lack of a token.
-        self.login: Login = Login(settings, call, on_login=lambda: self.discovery.refresh())
-        self._sender = Sender(connector, self.members, self.login)
-        self.discovery: Discovery = Discovery(settings, thread, self._sender)
-        self.silence = SilenceDetector(thread, self._sender, self.hedging, self.discovery)
+        self.slots = Slots()
+        self.login = Login(settings, self._call)
+        self.sender = Sender(files, self.members, self.login)
+        self.discovery = Discovery(settings, self.chores, self.sender)
+        self.silence = SilenceDetector(self.chores, self.sender, self.hedging, self.discovery)
         self.session: Session | None = None
         self.last_failure = ""
-        self._call = call
-        self._open_session_task = SharedTask(self._open_session)
+        self._abandoned: set[Exchange] = set()
+        self.wants_term = False
+        self.closed_at = -math.inf  # the calls that have begun before this time must end
+        self.timeout_s = settings.timeout_s
 
     def inherit(self, parent: Cluster) -> None:
         """Begins with the members that the client knew before a fork."""
         self.members.set_listed(member.address for member in parent.members.all)
         self.members.cluster_id = parent.members.cluster_id
-        self.discovery.connected.is_set = parent.discovery.connected.is_set
+        self.discovery.is_connected = parent.discovery.is_connected
 
-    async def prepare(self, needs_login: bool = True, needs_session: bool = False) -> None:
-        """Waits for the first contact, the login and the session, as long as the caller does."""
-        if not self.discovery.connected.is_set:
-            await self.discovery.connect.join()
-        while True:
-            try:
-                if needs_login and self.login.is_needed:
-                    await self.login.task.join()
-                if needs_session and self.session is None:
-                    await self._open_session_task.join()
-                return
-            except UnavailableError:
-                await asyncio.sleep(backoff_s(0))
+    def close(self) -> None:
+        self.closed_at = math.inf
+        self.chores.close()
+        for member in self.members.all:
+            member.pool.close()
+
+    def prepare(self, method: Method[Any], needs_session: bool = False) -> Chore | None:
+        """Returns the chore for which a call must wait: the first contact, a login or a session."""
+        if not self.discovery.is_connected:
+            return self.chores.start("connect", self.discovery.connect)
+        if self.login.is_needed and method is not AUTHENTICATE:
+            return self.chores.start("login", self._log_in)
+        if needs_session and method.writes and self.session is None:
+            return self.chores.start("session", self._open_session)
+        return None
+
+    async def _log_in(self) -> None:
+        await self.login.log_in()
+        # The members may have refused discovery for lack of a token.
+        await self.discovery.list_once()
+        self.login.is_needed = False
+        self.discovery.refresh()
 
     async def _open_session(self) -> None:
-        reply = await self._call(OPEN_SESSION, pb.OpenRequest())
-        self.session = Session(reply.session)
+        self.session = Session((await self._call(OPEN_SESSION, pb.OpenRequest())).session)
+
+    def abandon(self, attempt: Exchange, is_short: bool) -> None:
+        """Saves its connection, or the handshakes of the next calls would make them late too."""
+
+        async def finish() -> None:
+            try:
+                await pause([attempt], _ABANDONED_S)
+            finally:
+                self._abandoned.discard(attempt)
+                attempt.close()
+
+        is_cheap = not attempt.queued_bytes and (is_short or not attempt.is_sent)
+        if is_cheap and len(self._abandoned) < _ABANDONED_MAX and not attempt.pool.is_closed:
+            attempt.is_wanted = False
+            self._abandoned.add(attempt)
+            self.chores.add(Chore(finish()))
+        else:
+            attempt.close()
 
     def forget_session(self, session: Session | None) -> None:
-        if session is not None and session is self.session:
+        if session is self.session:
             self.session = None
-            session.wake(everyone=True)
 
-    def note_reply(self, method: Method[Any], attempt: Attempt, member: Member) -> None:
-        now = time.monotonic()
+    def _tick(self, now: float) -> float:
+        self.wants_term = True
+        if self.login.has_expired:
+            self.chores.start("login", self._log_in)
+        self.discovery.refresh_if_due(now)
+        return self.silence.check(now)
+
+    def note_term(self, term: int) -> None:
+        """Notices a change of the leader that has failed no call. Once per tick is enough."""
+        self.wants_term = False
+        if term > self.members.term > 0:
+            self.discovery.refresh()
+
+    def note_reply(
+        self, method: Method[Any], attempt: Exchange, member: Member, now: float
+    ) -> None:
         self.hedging.note_reply(method, attempt.sent_at, now)
         if attempt.queued_bytes:
             self.hedging.note_upload(attempt.queued_bytes, now - attempt.sent_at)
@@ -85,8 +125,8 @@ class Cluster:
             member.note_answer()
         self.last_failure = ""
 
-    def note_failure(self, member: Member, connection: Connection, failure: Failure) -> None:
-        """Learns what the failure of a call or a stream says about its member."""
+    def note_failure(self, member: Member, failure: Failure) -> None:
+        """Learns what the failure of a call or a watch says about its member."""
         _log.debug("an attempt at %s has failed: %s", member.address, failure)
         self.last_failure = f"{member.address}: {failure}"
         if "not supported for learner" in failure.message:
@@ -99,5 +139,5 @@ class Cluster:
             self.silence.note_no_leader(member, time.monotonic())
             self.members.forget_leader(member)
         else:
-            self._sender.note_unreachable(member, connection, failure)
+            self.sender.note_unreachable(member)
         self.discovery.refresh()

@@ -1,13 +1,14 @@
-"""Decides from a gRPC status whether a request was executed, and which error to raise."""
+"""Decides from a status whether a request was executed, and which error to raise."""
 
 from __future__ import annotations
 
 import enum
+import json
 import re
 
 from .. import _errors as errors
-from .. import _proto as pb
 from .._keys import decode_key
+from .._settings import Address
 
 
 class Outcome(enum.Enum):
@@ -40,16 +41,9 @@ _OUTCOME_BY_BEGINNING = {
     "etcdserver: another call has used this sequence number": Outcome.SESSION_GONE,
     "etcdserver: the answer was acknowledged and is gone": Outcome.SESSION_GONE,
     "etcdserver: carried out before; the answer is not kept": Outcome.REPLY_LOST,
-    # gRPC fails a call with these words if it has no connection on which to send it.
-    "failed to connect to all addresses": Outcome.NOT_SENT,
-    "connections to all backends failing": Outcome.NOT_SENT,
-    "DNS resolution failed": Outcome.NOT_SENT,
-    "errors resolving": Outcome.NOT_SENT,
-    "Received http2 header with status: 404": Outcome.NOT_SENT,  # from a proxy without a route
 }
-_UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL")
+_UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELED", "UNKNOWN", "INTERNAL")
 _ENTRY_CODES = ("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED")
-_ABOUT_STATE = ("etcdserver: mvcc: required revision", "etcdserver: requested lease not found")
 
 _TOO_LARGE = ": write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"
 _TOO_MANY = ": split the transaction, or raise the server's --max-txn-ops (128 by default)"
@@ -78,15 +72,24 @@ _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
     "PERMISSION_DENIED": errors.PermissionDeniedError,
     "UNAUTHENTICATED": errors.LoginError,
     "UNAVAILABLE": errors.UnavailableError,
+    "UNIMPLEMENTED": errors.UnsupportedError,
 }
 
 
 class Failure:
-    """The failure of one attempt. `code` is the name of gRPC's status code."""
+    """The failure of one attempt. `code` is the name of its status in the Connect protocol.
 
-    def __init__(self, code: str, message: str, outcome: Outcome | None = None) -> None:
-        self.code = code
-        self.message = message
+    A `diagnosis` names the mistake in the client's settings that explains it.
+    """
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        outcome: Outcome | None = None,
+        diagnosis: errors.KeelError | None = None,
+    ) -> None:
+        self.code, self.message, self.diagnosis = code, message, diagnosis
         self.outcome = outcome or self._classify()
 
     def _classify(self) -> Outcome:
@@ -110,23 +113,11 @@ class Failure:
         return self.code in _ENTRY_CODES
 
     @property
-    def needs_confirmation(self) -> bool:
-        """An error has no header. These are rare, and would mislead if they were foreign."""
-        return self.code == "UNIMPLEMENTED" or self.message.startswith(_ABOUT_STATE)
-
-    @property
-    def is_ambiguous(self) -> bool:
-        """Whether this may be a lasting error of the server as well as a broken connection."""
-        return self.code in ("UNKNOWN", "INTERNAL") and not self.message.startswith(
-            ("Stream removed", "Received RST_STREAM")
-        )
+    def is_internal(self) -> bool:
+        """Whether this may be a lasting error of the server."""
+        return self.code in ("UNKNOWN", "INTERNAL")
 
     def to_error(self) -> errors.KeelError:
-        if self.code == "UNIMPLEMENTED":
-            return errors.UnsupportedError(
-                "the server is not Keel: if it is etcd, use etcd's own client; "
-                f"if it is a proxy, let it forward the services keel.api.* ({self})"
-            )
         # The server's own words come before any details, and before the key.
         words = re.split(r' \(|"', self.message)[0]
         if self.code == "ALREADY_EXISTS":
@@ -142,13 +133,27 @@ class Failure:
         return self.message or self.code
 
 
-# The outcome is unknown, because that cluster may be a restored one that the client will follow.
-FOREIGN_ANSWER = Failure("UNAVAILABLE", "another cluster may have answered at this address")
-
-
-def is_foreign(reply: bytes, cluster_id: int) -> bool:
-    """Whether a reply names another cluster. etcd ignores the id in a call. The id 0 allows any."""
-    # Replies begin with their header, whose length takes one byte.
-    if not cluster_id or not reply.startswith(b"\n"):
-        return False
-    return pb.ResponseHeader.FromString(reply[2 : 2 + reply[1]]).cluster_id not in (0, cluster_id)
+def explain_response(address: Address, status: int, body: bytes) -> Failure:
+    """Reads a response that has no reply. It may come from a proxy, or from another server."""
+    text = body.decode(errors="replace").strip()
+    try:
+        error = json.loads(text)
+        return Failure(error["code"].upper(), str(error.get("message", "")))
+    except (ValueError, LookupError, TypeError, AttributeError):
+        text = f"HTTP status {status}: {text[:300]}"
+    diagnosis: errors.KeelError
+    if status == 413:
+        return Failure("RESOURCE_EXHAUSTED", "the request is too large for Keel or for a proxy")
+    if status == 400 and re.search("TLS|HTTPS", text):
+        diagnosis = errors.TlsError(
+            f"the server {address} requires TLS: give the client its CA certificate"
+        )
+    elif status in (404, 405, 415):
+        diagnosis = errors.UnsupportedError(
+            "the server is not Keel: if it is etcd, use etcd's own client; if it is a proxy, "
+            "let it forward the services keel.api.* and etcdserverpb.* over HTTP/1.1 "
+            f"({address}: {text})"
+        )
+    else:
+        return Failure("UNAVAILABLE", text if status > 403 else f"this is not Keel ({text})")
+    return Failure("UNAVAILABLE", str(diagnosis), Outcome.NOT_SENT, diagnosis)

@@ -1,14 +1,12 @@
-"""Lets a client work after gevent has turned the threads of the process into greenlets.
+"""Lets a client's event loop run after gevent has turned the threads of the process into greenlets.
 
-gRPC then waits for its events on gevent's pool of real threads, and the client makes no call that
-blocks inside gRPC. The event loop of each client runs in a greenlet of its own.
+Calls need nothing of this, because gevent makes their sockets wait by itself.
 """
 
 from __future__ import annotations
 
 import asyncio
 import functools
-import importlib
 import os
 import selectors
 import sys
@@ -18,9 +16,6 @@ from typing import Any, cast
 
 from .._errors import UnsupportedError
 
-# Each connection with a running call takes one thread of the pool, which has ten by default.
-_POOL_THREADS = 200
-
 
 def are_active() -> bool:
     monkey = sys.modules.get("gevent.monkey")
@@ -28,21 +23,11 @@ def are_active() -> bool:
 
 
 def prepare() -> bool:
-    """Returns whether the threads are greenlets. Call it before a client's first use of gRPC."""
+    """Returns whether the threads are greenlets."""
     patcher = sys.modules.get("eventlet.patcher")
     if patcher is not None and patcher.is_monkey_patched("thread"):
-        raise UnsupportedError("gRPC does not work under eventlet: use gevent, threads or asyncio")
-    if not are_active():
-        return False
-    _prepare_grpc()
-    pool = sys.modules["gevent"].get_hub().threadpool
-    pool.maxsize = max(pool.maxsize, _POOL_THREADS)
-    return True
-
-
-@functools.cache
-def _prepare_grpc() -> None:
-    importlib.import_module("grpc.experimental.gevent").init_gevent()
+        raise UnsupportedError("watches and leases do not work under eventlet: use gevent")
+    return are_active()
 
 
 def make_selector() -> selectors.BaseSelector:

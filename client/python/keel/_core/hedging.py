@@ -1,7 +1,4 @@
-"""Decides when a reply is late, and limits the hedged requests (rules 1 and 3 for silent members).
-
-Any thread may report a reply. A race between two of them only loses a sample.
-"""
+"""Decides when a reply is late, and limits the hedges (rules 1 and 3 for silent members)."""
 
 from __future__ import annotations
 

@@ -33,6 +33,7 @@ class LeaseKeeper:
 
     @classmethod
     async def grant(cls, engine: Engine, waiter: Waiter, ttl_s: int) -> LeaseKeeper:
+        engine.check_thread()
         timeout_s = engine.settings.timeout_s
         while True:
             began = time.monotonic()

@@ -8,6 +8,8 @@ import time
 from collections.abc import Collection, Iterable
 
 from .._settings import Address
+from .failure import Failure
+from .transport import Pool
 
 _log = logging.getLogger("keel")
 
@@ -18,6 +20,8 @@ class Member:
     def __init__(self, address: Address, is_seed: bool) -> None:
         self.address = address
         self.is_seed = is_seed
+        self.pool = Pool(address)
+        self.first_failure: Failure | None = None  # why the first contact fails
         self.id = 0
         self.cluster_id = 0
         self.is_learner = False
@@ -50,7 +54,7 @@ class Member:
 
 
 class Members:
-    """The members and their leader. Any thread may pick one; the engine's thread changes them."""
+    """The members and their leader."""
 
     def __init__(self, seeds: Iterable[Address]) -> None:
         self.all = tuple(Member(address, is_seed=True) for address in seeds)
@@ -59,15 +63,16 @@ class Members:
         self.cluster_id = 0
         self._leader_id = 0
 
-    def set_listed(self, addresses: Iterable[Address]) -> list[Member]:
-        """Replaces the addresses that the cluster has named. Returns the members that are gone."""
+    def set_listed(self, addresses: Iterable[Address]) -> None:
+        """Replaces the addresses that the cluster has named."""
         before = {member.address: member for member in self.all}
         after = {address: member for address, member in before.items() if member.is_seed}
         for address in addresses:
             after[address] = before.get(address) or Member(address, is_seed=False)
         self.all = tuple(after.values())
         self._find_leader()
-        return [member for address, member in before.items() if address not in after]
+        for address in before.keys() - after.keys():
+            before[address].pool.close()
 
     def identify(self, member: Member, cluster_id: int, member_id: int) -> None:
         member.cluster_id, member.id = cluster_id, member_id
@@ -97,12 +102,8 @@ class Members:
         # A member may advertise an address, such as localhost, that leads to another cluster here.
         return member.is_seed or member.cluster_id == self.cluster_id != 0
 
-    def expect_cluster(self, at: Member) -> int:
-        """Returns the cluster that must answer, or 0: a restored one may take over a seed."""
-        return 0 if at.is_seed else self.cluster_id
-
     def describe_cluster(self, to: Member) -> tuple[tuple[str, str], ...]:
-        """Returns the metadata that makes a member of another Keel cluster refuse a call."""
+        """Returns the metadata that makes another cluster refuse a call. A seed may be restored."""
         return () if to.is_seed else (("keel-cluster-id", str(self.cluster_id)),)
 
     def voters(self) -> list[Member]:

@@ -21,9 +21,12 @@ class Method(Generic[Reply]):
     is_idempotent: bool = False
     # A long call is not hedged, and its latency says nothing about its member.
     is_long: bool = False
+    is_stream: bool = False
+    # The member may hold the call for this time on purpose.
+    wait_s: float = 0
 
 
-# Makes a call for the client itself, such as a login, with the usual retries and timeout.
+# Makes a call for the client itself, such as a login, with the usual retries.
 OwnCall = Callable[[Method[Any], pb.Message], Awaitable[Any]]
 
 RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)
@@ -35,14 +38,14 @@ TXN = "/keel.api.KV/Txn"
 CREATE_TABLE = Method("/keel.api.Tables/Create", pb.TablesResponse, True, is_idempotent=True)
 DROP_TABLE = Method("/keel.api.Tables/Drop", pb.TablesResponse, writes=True)
 LIST_TABLES = Method("/keel.api.Tables/List", pb.TablesResponse, is_long=True)
-AWAIT_TASK = Method("/keel.api.Tables/AwaitTask", pb.AwaitTaskResponse, is_long=True)
+AWAIT_TASK = Method("/keel.api.Tables/AwaitTask", pb.AwaitTaskResponse, is_long=True, wait_s=10)
 
 # A repetition in a new session leaves an unused lease behind, which expires.
 GRANT = Method("/etcdserverpb.Lease/LeaseGrant", pb.LeaseGrantResponse, True, is_idempotent=True)
 REVOKE = Method("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeResponse, True, is_idempotent=True)
-# This is a stream. With one request and one reply, it works like a unary call.
-KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveResponse)
-WATCH = "/etcdserverpb.Watch/Watch"
+# With one request and one reply, it works like a unary call.
+KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveResponse, is_stream=True)
+WATCH = Method("/etcdserverpb.Watch/Watch", pb.WatchResponse, is_stream=True)
 
 AUTHENTICATE = Method("/etcdserverpb.Auth/Authenticate", pb.AuthenticateResponse)
 # This needs no login. Only the header of its reply is read, so any message with a header will do.

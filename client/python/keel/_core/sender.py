@@ -1,23 +1,29 @@
-"""Sends the client's own queries, each to one member and without a retry."""
+"""Sends single attempts. The queries of chores go to one member, and have no retry."""
 
 from __future__ import annotations
 
 import time
+from typing import Any
 
 from .. import _proto as pb
+from .chores import TICK_S, WAIT_S_MAX, pause
 from .failure import Failure, Outcome
 from .login import Login
 from .members import Member, Members
 from .methods import Method, Reply
-from .transport import Attempt, Connection, Connector
-from .waiting import ASYNCIO, Signal
+from .tls import TlsFiles
+from .transport import Exchange, Metadata
 
 
 class Sender:
-    def __init__(self, connector: Connector, members: Members, login: Login) -> None:
-        self.connector = connector
+    def __init__(self, files: TlsFiles, members: Members, login: Login) -> None:
         self.members = members
-        self._login = login
+        self._files, self._login = files, login
+
+    def send(
+        self, member: Member, method: Method[Any], request: bytes, metadata: Metadata
+    ) -> Exchange:
+        return Exchange(member.pool, self._files, method.path, request, metadata, method.is_stream)
 
     async def query(
         self,
@@ -26,33 +32,34 @@ class Sender:
         request: pb.Message,
         timeout_s: float,
         sends_token: bool = True,
-        is_probe: bool = False,
-    ) -> Reply | Failure:
-        """Sends one attempt to one member."""
-        connection = self.connector.connect(member.address, is_probe)
+    ) -> tuple[Reply | Failure, float]:
+        """Returns the result, and how long it has taken, not counting while nobody looked."""
         metadata = self._login.metadata if sends_token else ()
-        attempt = Attempt(connection, method.path, request.SerializeToString(), metadata)
-        ended = Signal()
-        attempt.start(ended.set, timeout_s)
-        await ASYNCIO.wait(ended)
-        failure = attempt.failure
+        attempt = self.send(member, method, request.SerializeToString(), metadata)
+        took_s = idle_s = 0.0
+        try:
+            while not attempt.is_done and took_s < timeout_s:
+                idle_s += await pause([attempt], min(timeout_s - took_s, WAIT_S_MAX))
+                took_s = time.monotonic() - attempt.sent_at - idle_s
+            failure = attempt.failure if attempt.is_done else Failure("UNAVAILABLE", "no answer")
+        finally:
+            attempt.close()
         if failure is None:
             member.note_answer()
-            return method.reply.FromString(attempt.reply)
+            if idle_s < TICK_S:
+                member.round_trip_s = min(member.round_trip_s or took_s, took_s)
+            return method.reply.FromString(attempt.reply), took_s
         if failure.outcome is Outcome.NEEDS_LOGIN:
             # Only a token that has expired is renewed here; a call reports a failed first login.
             # A member of another cluster would refuse every token.
             if metadata and not self._login.is_needed and self.members.belongs(member):
                 self._login.note_refusal(attempt.metadata)
-                self._login.task.start()
+                self._login.has_expired = self._login.is_needed
         elif not failure.is_answer and not failure.is_from_server:
-            self.note_unreachable(member, connection, failure)
-            self.connector.close_retired()
-        return failure
+            self.note_unreachable(member)
+        return failure, took_s
 
-    def note_unreachable(self, member: Member, connection: Connection, failure: Failure) -> None:
-        # A new connection has the newest certificates, and does not wait for gRPC's backoff.
-        connection.is_retired = True
-        if failure.code != "CANCELLED":
-            member.note_unreachable(time.monotonic())
-            self.members.forget_leader(member)
+    def note_unreachable(self, member: Member) -> None:
+        member.pool.drop_idle()  # These may be dead too.
+        member.note_unreachable(time.monotonic())
+        self.members.forget_leader(member)

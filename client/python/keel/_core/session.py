@@ -1,15 +1,16 @@
-"""Numbers the writes, so that the cluster executes each one once however often it is sent."""
+"""Numbers the writes, so that each one is executed once, and limits the calls in flight."""
 
 from __future__ import annotations
 
-import asyncio
 import collections
 import threading
 
-from .waiting import ASYNCIO, Signal
+from .waiting import Signal
 
 # The cluster keeps 1,024 replies for a session. Writes beyond this window wait.
 _WINDOW = 1000
+# Each call in flight has a connection of its own. Further calls wait.
+_CALLS_MAX = 100
 
 
 class Session:
@@ -17,18 +18,16 @@ class Session:
 
     def __init__(self, number: int) -> None:
         self._header = ("keel-session", str(number))
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._last = 0
         self._acknowledged = 0  # all writes up to this one have ended
         # The key is the write itself, because an interrupt may keep it from learning its sequence.
         self._running: collections.OrderedDict[object, int] = collections.OrderedDict()
-        self._waiting: collections.deque[asyncio.Future[None]] = collections.deque()
-        self._is_oldest: dict[int, Signal] = {}  # for each sequence that waits for this
 
-    def take(self, write: object, has_waited: bool = False) -> int:
+    def take(self, write: object) -> int:
         """Returns the next sequence, or 0 if the write must wait for room."""
         with self._lock:
-            if self._last - self._acknowledged >= _WINDOW or (self._waiting and not has_waited):
+            if self._last - self._acknowledged >= _WINDOW:
                 return 0
             self._running[write] = self._last + 1
             self._last += 1
@@ -39,8 +38,9 @@ class Session:
         with self._lock:
             self._running.pop(write, None)
             self._acknowledged = next(iter(self._running.values()), self._last + 1) - 1
-        if is_oldest := self._is_oldest.get(self._acknowledged + 1):
-            is_oldest.set()
+
+    def is_oldest(self, sequence: int) -> bool:
+        return sequence <= self._acknowledged + 1
 
     def describe(self, sequence: int, nonce: int) -> tuple[tuple[str, str], ...]:
         """Returns the metadata of a write."""
@@ -51,24 +51,28 @@ class Session:
             ("keel-acknowledged", str(self._acknowledged)),
         )
 
-    async def wait_until_oldest(self, sequence: int) -> None:
-        is_oldest = self._is_oldest[sequence] = Signal()
-        try:
-            if sequence > self._acknowledged + 1:
-                await ASYNCIO.wait(is_oldest)
-        finally:
-            del self._is_oldest[sequence]
 
-    async def wait_for_room(self) -> None:
-        future = asyncio.get_running_loop().create_future()
-        self._waiting.append(future)
-        await future
+class Slots:
+    """Lets calls begin in the order of their arrival. Any thread may use it."""
 
-    def wake(self, everyone: bool = False) -> None:
-        """Resumes as many waiting writes as there is room for."""
-        room = _WINDOW - (self._last - self._acknowledged)
-        while self._waiting and (everyone or room > 0):
-            future = self._waiting.popleft()
-            if not future.done():
-                future.set_result(None)
-                room -= 1
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._holders: set[object] = set()
+        self._waiting: collections.OrderedDict[object, Signal] = collections.OrderedDict()
+
+    def take(self, call: object) -> Signal | None:
+        """Returns the signal for which the call must wait, if all slots are taken."""
+        with self._lock:
+            if len(self._holders) >= _CALLS_MAX:
+                return self._waiting.setdefault(call, Signal())
+            self._holders.add(call)
+            return None
+
+    def release(self, call: object) -> None:
+        with self._lock:
+            self._holders.discard(call)
+            self._waiting.pop(call, None)
+            if self._waiting and len(self._holders) < _CALLS_MAX:
+                successor, turn = self._waiting.popitem(last=False)
+                self._holders.add(successor)
+                turn.set()

@@ -10,20 +10,18 @@ import logging
 import math
 import time
 import weakref
-from typing import Callable
 
 from .. import _proto as pb
+from .chores import TICK_S, Chores
 from .discovery import Discovery
 from .failure import Failure
-from .hedging import DELAY_S_MIN, Hedging
-from .loop import LoopThread
+from .hedging import Hedging
 from .members import Member
 from .methods import MEMBER_LIST
 from .sender import Sender
 
 _log = logging.getLogger("keel")
 
-TICK_S = DELAY_S_MIN / 2
 _PROBE_TIMEOUT_S = 5.0
 _PROBE_INTERVAL_S = 0.4
 _NEVER = -math.inf
@@ -33,10 +31,10 @@ class _Probing:
     """The state of the probes of one member."""
 
     def __init__(self) -> None:
-        self.is_running = False
         self.failures = 0
         self.sent_at = _NEVER
-        self.late_call_at = _NEVER  # when the newest call was sent that is late now
+        self.late_call_at = _NEVER  # when the newest call was sent that is late
+        self.late_until = _NEVER  # by this time, that call says so again or has ended
         self.no_leader_at = _NEVER
         self.is_suspected = False
         self.overtaken_at: float | None = None  # when another member has answered
@@ -46,11 +44,10 @@ class _Probing:
 
 class SilenceDetector:
     def __init__(
-        self, thread: LoopThread, sender: Sender, hedging: Hedging, discovery: Discovery
+        self, chores: Chores, sender: Sender, hedging: Hedging, discovery: Discovery
     ) -> None:
-        # The member that serves the watches, and the function that moves them.
-        self.watched: tuple[Member, Callable[[], None]] | None = None
-        self._thread = thread
+        self.watched: set[Member] = set()  # the members that serve watches
+        self._chores = chores
         self._sender = sender
         self._members = sender.members
         self._hedging = hedging
@@ -58,13 +55,15 @@ class SilenceDetector:
         self._states: weakref.WeakKeyDictionary[Member, _Probing] = weakref.WeakKeyDictionary()
 
     def _state_of(self, member: Member) -> _Probing:
-        if member not in self._states:
-            self._states[member] = _Probing()
-        return self._states[member]
+        return self._states.get(member) or self._states.setdefault(member, _Probing())
 
-    def note_late_call(self, member: Member, sent_at: float) -> None:
+    def _is_probing(self, member: Member) -> bool:
+        return self._chores.find(("probe", member.address)) is not None
+
+    def note_late_call(self, member: Member, sent_at: float, until: float) -> None:
         state = self._state_of(member)
         state.late_call_at = max(state.late_call_at, sent_at)
+        state.late_until = max(state.late_until, until)
 
     def note_no_leader(self, member: Member, now: float) -> None:
         self._state_of(member).no_leader_at = now
@@ -74,12 +73,12 @@ class SilenceDetector:
         return min((self._check(each, now) for each in self._members.voters()), default=math.inf)
 
     def _next_probe_at(self, member: Member, state: _Probing, now: float) -> float:
-        late_at, state.late_call_at = state.late_call_at, _NEVER
+        late_at = state.late_call_at if now < state.late_until else _NEVER
         if now < state.no_leader_at + _PROBE_INTERVAL_S:
             late_at = max(late_at, state.no_leader_at)
         if late_at > state.sent_at:
             return now
-        is_watched = self.watched is not None and self.watched[0] is member
+        is_watched = member in self.watched
         return state.sent_at + _PROBE_INTERVAL_S if is_watched or late_at > _NEVER else math.inf
 
     def _check(self, member: Member, now: float) -> float:
@@ -90,7 +89,7 @@ class SilenceDetector:
         probe_at = self._next_probe_at(member, state, now)
         if probe_at != math.inf:
             state.is_needed = True
-        elif not state.is_running:
+        elif state.is_suspected and not self._is_probing(member):
             state.is_suspected = False
         if not state.is_suspected:
             if now < probe_at:
@@ -115,7 +114,7 @@ class SilenceDetector:
         state.is_suspected, state.overtaken_at = True, None
         # This is fixed now, because the replies that wait for an election lengthen the delay.
         state.grace_s = delay_s / 2
-        upload_bytes = self._sender.connector.upload_bytes(member.address)
+        upload_bytes = member.pool.upload_bytes
         member.probed_at, member.busy_until = now, now + self._hedging.upload_s(upload_bytes)
 
     def _probe_all(self, now: float, delay_s: float) -> None:
@@ -132,34 +131,32 @@ class SilenceDetector:
         state = self._state_of(member)
         # An election may fail one probe, so only further failures cause a pause.
         pause_s = min(TICK_S * (1 << min(state.failures, 8)), _PROBE_INTERVAL_S)
-        if not state.is_running and (state.failures < 2 or now >= state.sent_at + pause_s):
-            state.is_running, state.sent_at = True, now
-            self._thread.spawn(self._run_probe(member, state))
+        if not self._is_probing(member) and (state.failures < 2 or now >= state.sent_at + pause_s):
+            state.sent_at = now
+            self._chores.start(("probe", member.address), self._run_probe, member, state)
 
     async def _run_probe(self, member: Member, state: _Probing) -> None:
         request = pb.MemberListRequest(linearizable=True)
-        reply = await self._sender.query(
-            member, MEMBER_LIST, request, _PROBE_TIMEOUT_S, is_probe=True
-        )
+        reply, took_s = await self._sender.query(member, MEMBER_LIST, request, _PROBE_TIMEOUT_S)
         now = time.monotonic()
-        state.is_running = False
         # A refusal, such as that of an old token, shows at least that the member is running.
         if isinstance(reply, Failure) and not reply.is_answer:
             state.failures += 1
             if state.failures == 1 and state.is_suspected:
-                self._probe(member, now)
+                state.sent_at = now
+                await self._run_probe(member, state)
             return
         state.failures, state.is_suspected = 0, False
         limit_s = self._hedging.probe_delay_s(now) + 2 * member.round_trip_s
         if not isinstance(reply, Failure):
-            self._hedging.note_reply(MEMBER_LIST, state.sent_at, now)
+            self._hedging.note_reply(MEMBER_LIST, now - took_s, now)
         if member.is_silent:
-            if now > state.sent_at + limit_s:
+            if took_s > limit_s:
                 return
             _log.info("%s answers again", member.address)
             member.is_silent = False
             self._discovery.refresh()
-        for other in self._states.values():
+        for other in map(self._state_of, self._members.all):
             if other.is_suspected and other.overtaken_at is None:
                 other.overtaken_at = now
 
@@ -169,5 +166,3 @@ class SilenceDetector:
             member.is_silent = True
             self._members.forget_leader(member)
             self._discovery.refresh()
-        if self.watched is not None and self.watched[0] is member:
-            self.watched[1]()

@@ -9,9 +9,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+import select
 import threading
-from collections.abc import Coroutine
-from typing import Any, Callable, Generic, TypeVar
+import time
+from collections.abc import Coroutine, Sequence
+from typing import Any, Callable, TypeVar
+
+from .transport import Exchange
 
 T = TypeVar("T")
 
@@ -45,6 +49,20 @@ class Waiter:
             else:
                 await _suspend(signal, timeout_s)
         return signal.is_set
+
+    async def poll(self, exchanges: Sequence[Exchange], timeout_s: float) -> None:
+        """Waits until one of the exchanges can go on, and lets them do that."""
+        timeout_s = max(timeout_s, 0)
+        for each in exchanges:
+            if each.is_done:
+                exchanges, timeout_s = [other for other in exchanges if not other.is_done], 0
+                break
+        if self.blocks:
+            _block_on_sockets(exchanges, timeout_s)
+        else:
+            await _suspend_on_sockets(exchanges, timeout_s)
+        for each in exchanges:
+            each.step()
 
     async def sleep(self, seconds: float) -> None:
         await self.wait(Signal(), seconds)
@@ -87,6 +105,42 @@ async def _suspend(signal: Signal, timeout_s: float | None) -> None:
             timer.cancel()
 
 
+def _block_on_sockets(exchanges: Sequence[Exchange], timeout_s: float) -> None:
+    if not exchanges:
+        time.sleep(timeout_s)
+    elif hasattr(select, "poll"):
+        poll = select.poll()
+        for each in exchanges:
+            poll.register(each.descriptor, select.POLLOUT if each.wants_to_write else select.POLLIN)
+        poll.poll(1000 * timeout_s)
+    else:
+        readers = [each.descriptor for each in exchanges if not each.wants_to_write]
+        writers = [each.descriptor for each in exchanges if each.wants_to_write]
+        select.select(readers, writers, writers, timeout_s)
+
+
+async def _suspend_on_sockets(exchanges: Sequence[Exchange], timeout_s: float) -> None:
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[None] = loop.create_future()
+
+    def resume() -> None:
+        if not future.done():
+            future.set_result(None)
+
+    timer, added = loop.call_later(timeout_s, resume), []
+    try:
+        for each in exchanges:
+            (loop.add_writer if each.wants_to_write else loop.add_reader)(each.descriptor, resume)
+            added.append(each)
+        await future
+    except NotImplementedError:  # The default loop of Windows cannot watch a socket.
+        await asyncio.to_thread(_block_on_sockets, exchanges, timeout_s)
+    finally:
+        timer.cancel()
+        for each in added:
+            (loop.remove_writer if each.wants_to_write else loop.remove_reader)(each.descriptor)
+
+
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that waits only through `BLOCKING`."""
     try:
@@ -100,21 +154,3 @@ def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
 def backoff_s(failures: int) -> float:
     """Returns the pause before a retry: it doubles from 20 ms to a second, and has jitter."""
     return min(1.0, 0.02 * (1 << min(failures, 6))) * random.uniform(0.5, 1)
-
-
-class SharedTask(Generic[T]):
-    """Runs a coroutine once for all the tasks of a loop that need it at the same time."""
-
-    def __init__(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
-        self._function = function
-        self._task: asyncio.Task[T] | None = None
-
-    def start(self) -> asyncio.Task[T]:
-        if self._task is None or self._task.done():
-            self._task = asyncio.ensure_future(self._function())
-            # If nobody waits any more, asyncio must not log the error as forgotten.
-            self._task.add_done_callback(lambda task: task.cancelled() or task.exception())
-        return self._task
-
-    async def join(self) -> T:
-        return await asyncio.shield(self.start())

@@ -1,34 +1,35 @@
-"""Runs all watches of a client on one stream, and moves them to another member without a gap."""
+"""Runs each watch on a connection of its own, and moves it to another member without a gap."""
 
 from __future__ import annotations
 
 import asyncio
 import collections
 import copy
-import functools
+import os
 import threading
 import time
-from typing import Callable
 
 from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
+from . import fork
+from .chores import WAIT_S_MAX
 from .cluster import Cluster
-from .failure import FOREIGN_ANSWER, Failure, Outcome, is_foreign
+from .failure import Failure, Outcome
 from .hedging import stay_s
 from .home_cluster import HomeCluster
 from .login import is_unchecked_login
+from .loop import LoopThread
 from .members import Member
 from .methods import WATCH
-from .transport import Stream
+from .transport import STALL_S
 from .waiting import ASYNCIO, Signal, backoff_s
 
 # A watch whose reader is this far behind pauses, and continues when the reader has caught up.
 _BUFFER_BYTES_MAX = 16 << 20
 _EVENT_OVERHEAD_BYTES = 200
-# Progress reports let an idle watch resume at a recent revision, which is not compacted.
-_PROGRESS_INTERVAL_S = 1.0
-_PROGRESS_REQUEST = pb.WatchRequest(progress_request=pb.WatchProgressRequest()).SerializeToString()
-_ALL_WATCHES = -1
+# With "hasleader", a member without a leader ends the stream. Heartbeats show that the connection
+# lives, and let an idle watch resume at a recent revision, which is not compacted.
+_METADATA = ("hasleader", "true"), ("keel-heartbeat", "true")
 _REFUSALS_MAX = 5
 # A message may have been ahead of a probe if it arrives within this time after it.
 _BACKLOG_S = 2.0
@@ -40,9 +41,8 @@ class Subscription:
     def __init__(self, begin: bytes, end: bytes, start: int, wants_previous: bool) -> None:
         self.next_revision = start
         self.home = HomeCluster()
-        self.delivered_revision = 0  # the reader wants no events up to this one
-        self.early_start = 0  # where the current stream begins, if that is before `next_revision`
-        self.rejections = 0  # how often in a row a member was too busy to create it
+        self.delivered_revision = 0
+        self.failures = self.refusals = 0  # since its last progress
         self.created = Signal()
         self.changed = Signal()  # a reader clears it before it looks into the buffer
         self.error: KeelError | None = None
@@ -50,7 +50,6 @@ class Subscription:
         self.is_paused = False
         self.pieces: list[pb.Event] = []  # the beginning of a revision that arrives in fragments
         self.pieces_bytes = 0
-        self.earlier_progress_requests = 0
         self.moves = 0  # how often it has left a silent member since its last progress
         self._fields = {"key": begin, "range_end": end, "prev_kv": wants_previous}
         self._lock = threading.Lock()
@@ -59,9 +58,8 @@ class Subscription:
 
     def make_request(self) -> bytes:
         create = pb.WatchCreateRequest(
-            start_revision=self.next_revision, fragment=True, **self._fields
+            start_revision=self.next_revision, fragment=True, progress_notify=True, **self._fields
         )
-        create.start_revision = self.early_start or create.start_revision
         return pb.WatchRequest(create_request=create).SerializeToString()
 
     def deliver_pieces(self) -> None:
@@ -69,13 +67,16 @@ class Subscription:
         event_bytes, self.pieces_bytes = self.pieces_bytes // len(events), 0
         event_bytes += _EVENT_OVERHEAD_BYTES
         self.delivered_revision = events[-1].kv.mod_revision
-        self.next_revision = self.delivered_revision + 1
-        self.moves = 0
+        self.note_progress(self.delivered_revision)
         with self._lock:
             self._buffer.extend((event, event_bytes) for event in events)
             self._buffer_bytes += event_bytes * len(events)
             self.is_paused = self._buffer_bytes > _BUFFER_BYTES_MAX
         self.changed.set()
+
+    def note_progress(self, revision: int) -> None:
+        self.next_revision = max(self.next_revision, revision + 1)
+        self.failures = self.refusals = self.moves = 0
 
     def take(self) -> pb.Event | None:
         with self._lock:
@@ -91,222 +92,165 @@ class Subscription:
         self.changed.set()
 
 
-class WatchStream:
-    def __init__(self, cluster: Cluster, start_ticks: Callable[[], None]) -> None:
-        self._cluster = cluster
-        self._start_ticks = start_ticks
-        self._subscriptions: set[Subscription] = set()
-        self._is_running = False
-        self._failures = self._refusals = 0
-        # The remaining fields describe the current stream.
-        self._stream: Stream | None = None
-        self._ended = Signal()
-        self._failure: Failure | None = None
-        self._creating: collections.deque[Subscription] = collections.deque()
-        self._by_id: dict[int, Subscription] = {}
-        self._ids: dict[Subscription, int] = {}
-        self._progress_requests = self._progress_replies = 0
+class Watches:
+    """Belongs to the client's thread."""
+
+    def __init__(self, cluster: Cluster, thread: LoopThread) -> None:
+        self._cluster, self._thread = cluster, thread
+        self._tasks: dict[Subscription, asyncio.Task[None]] = {}
+        # The member of each open stream, and the time until which it must stay there.
+        self._places: dict[Subscription, tuple[Member, float]] = {}
+        self._member: Member | None = None  # All prefer this one, so that one probe covers them.
+        self._guard: asyncio.Task[None] | None = None
 
     def add(self, subscription: Subscription) -> None:
-        if subscription.error is not None:
-            return  # Another thread has already closed it.
+        # Another thread may have closed it, and in uWSGI's loader nobody would read the stream.
+        if subscription.error is not None or fork.is_loader():
+            return
+        files_max = os.sysconf("SC_OPEN_MAX") if hasattr(os, "sysconf") else 1024
+        if len(self._tasks) >= files_max // 2 > 0:
+            return subscription.fail(
+                KeelError(
+                    f"the client has {len(self._tasks)} watches and locks, which may use half of "
+                    "the process's files: watch a prefix instead, or raise ulimit -n"
+                )
+            )
         subscription.delivered_revision = subscription.next_revision - 1
-        self._subscriptions.add(subscription)
-        self._create(subscription)
-        if not self._is_running:
-            self._is_running = True
-            self._cluster.thread.spawn(self._run())
+        self._start(subscription)
 
     def resume(self, subscription: Subscription) -> None:
-        if subscription.is_paused and subscription in self._subscriptions:
+        if subscription.is_paused and subscription in self._tasks:
             subscription.is_paused = False
-            self._create(subscription)
+            self._start(subscription)
 
     def remove(self, subscription: Subscription, error: KeelError) -> None:
         subscription.fail(error)
-        self._subscriptions.discard(subscription)
-        self._cancel(subscription)
-        if not self._subscriptions:
-            self._end(None)
+        self._stop(subscription)
 
     def fail_all(self, error: KeelError) -> None:
-        for subscription in list(self._subscriptions):
+        for subscription in list(self._tasks):
             self.remove(subscription, copy.copy(error))
 
-    def _create(self, subscription: Subscription, early_start: int = 0) -> None:
-        if self._stream is not None and not subscription.is_paused:
-            subscription.early_start = early_start
-            subscription.pieces, subscription.pieces_bytes = [], 0
-            subscription.earlier_progress_requests = self._progress_requests
-            self._creating.append(subscription)
-            self._stream.send(subscription.make_request())
+    def _stop(self, subscription: Subscription) -> None:
+        self._places.pop(subscription, None)
+        if task := self._tasks.pop(subscription, None):
+            task.cancel()
 
-    def _create_later(self, subscription: Subscription) -> None:
-        stream = self._stream
+    def _start(self, subscription: Subscription) -> None:
+        self._stop(subscription)
+        self._tasks[subscription] = self._thread.spawn(self._run(subscription))
+        if self._guard is None or self._guard.done():
+            self._guard = self._thread.spawn(self._leave_silent_members())
 
-        def create() -> None:
-            if self._stream is stream and subscription in self._subscriptions:
-                self._create(subscription, subscription.early_start)
-
-        self._cluster.thread.loop.call_later(backoff_s(subscription.rejections), create)
-        subscription.rejections += 1
-
-    def _cancel(self, subscription: Subscription) -> None:
-        watch_id = self._ids.pop(subscription, None)
-        if watch_id is not None and self._stream is not None:
-            del self._by_id[watch_id]
-            cancel = pb.WatchCancelRequest(watch_id=watch_id)
-            self._stream.send(pb.WatchRequest(cancel_request=cancel).SerializeToString())
-
-    # ---- the stream ----
-
-    async def _run(self) -> None:
-        member = None
-        while self._subscriptions:
-            try:
-                await self._cluster.prepare()
-            except KeelError as error:
-                if is_unchecked_login(error):
-                    self._cluster.last_failure = f"the login: {error}"
-                    await asyncio.sleep(backoff_s(self._failures))
-                    self._failures += 1
-                    continue
-                self.fail_all(error)
-            if not self._subscriptions:
-                break
-            member = self._cluster.members.pick(time.monotonic(), member, wants_leader=False)
-            await self._serve(member)
-            # The first failure may concern only one member, so another one is tried at once.
-            self._failures += 1
-            if self._failures > 1 and self._subscriptions:
-                await asyncio.sleep(backoff_s(self._failures - 2))
-        self._is_running = False
-        self._failures = self._refusals = 0
-
-    async def _serve(self, member: Member) -> None:
+    async def _leave_silent_members(self) -> None:
         cluster = self._cluster
-        # With "hasleader", a member without a leader ends the stream.
-        metadata = (*cluster.login.metadata, ("hasleader", "true"))
-        metadata += cluster.members.describe_cluster(member)
-        connection = cluster.connector.connect(member.address)
-        self._ended = Signal()
-        self._progress_requests = self._progress_replies = 0
-        receive = functools.partial(self._receive, member, cluster.members.expect_cluster(member))
-        stream = Stream(connection, WATCH, metadata, cluster.thread.post, receive, self._end)
-        self._stream = stream
-        for subscription in self._subscriptions:
-            self._create(subscription)
-        stays_until = time.monotonic() + stay_s(max(each.moves for each in self._subscriptions))
-        cluster.silence.watched = member, lambda: self._move(stays_until)
-        self._start_ticks()
-        while not await ASYNCIO.wait(self._ended, _PROGRESS_INTERVAL_S):
-            if self._by_id:
-                self._progress_requests += 1
-                stream.send(_PROGRESS_REQUEST)
-        failure = self._failure
-        if failure is None:
-            return
-        cluster.note_failure(member, connection, failure)
+        while self._tasks:
+            cluster.silence.watched = {member for member, _ in self._places.values()}
+            await cluster.chores.wait(ASYNCIO, (), WAIT_S_MAX)
+            for subscription, (member, stays_until) in list(self._places.items()):
+                if member.is_silent and time.monotonic() >= stays_until:
+                    subscription.moves += 1
+                    self._start(subscription)
+        cluster.silence.watched = set()
+
+    def _pick(self, failed: Member | None) -> Member:
+        members, member, now = self._cluster.members, self._member, time.monotonic()
+        if (
+            member is None
+            or member is failed
+            or not member.is_up(now)
+            or member not in members.voters()
+        ):
+            member = self._member = members.pick(now, failed, wants_leader=False)
+        return member
+
+    async def _run(self, subscription: Subscription) -> None:
+        cluster, member = self._cluster, None
+        try:
+            while not subscription.is_paused:
+                if (chore := cluster.prepare(WATCH)) is None:
+                    member = self._pick(failed=member)
+                    await self._serve(subscription, member)
+                else:
+                    await cluster.chores.wait(ASYNCIO, (), WAIT_S_MAX / 4)
+                    if chore.error is None:
+                        continue
+                    if not is_unchecked_login(chore.error):
+                        raise copy.copy(chore.error)
+                    cluster.last_failure = f"the login: {chore.error}"
+                # The first failure may concern only one member, so another one is tried at once.
+                subscription.failures += 1
+                if subscription.failures > 1:
+                    await asyncio.sleep(backoff_s(subscription.failures - 2))
+        except Exception as error:
+            self.remove(subscription, error if isinstance(error, KeelError) else KeelError(error))
+
+    async def _serve(self, subscription: Subscription, member: Member) -> None:
+        """Returns when the watch pauses or must try again, and raises the error that ends it."""
+        cluster = self._cluster
+        metadata = (*cluster.login.metadata, *_METADATA, *cluster.members.describe_cluster(member))
+        subscription.pieces, subscription.pieces_bytes = [], 0
+        stream = cluster.sender.send(member, WATCH, subscription.make_request(), metadata)
+        place = self._places[subscription] = member, stream.sent_at + stay_s(subscription.moves)
+        failure = None
+        try:
+            while failure is None:
+                await ASYNCIO.poll([stream], STALL_S if stream.is_sent else WAIT_S_MAX / 4)
+                messages, stream.messages = stream.messages, []
+                for message in messages:
+                    failure = failure or self._receive(subscription, member, message)
+                    if subscription.is_paused:
+                        return
+                if stream.is_done or time.monotonic() >= stream.moved_at + STALL_S:
+                    failure = failure or stream.failure or Failure("UNAVAILABLE", "no answer")
+        finally:
+            stream.close()
+            if self._places.get(subscription) is place:
+                del self._places[subscription]
+        cluster.note_failure(member, failure)
         is_lasting = failure.outcome is Outcome.REFUSED and failure.code != "RESOURCE_EXHAUSTED"
         if failure.outcome is Outcome.NEEDS_LOGIN:
             is_lasting = not cluster.login.note_refusal(metadata)
         if failure.outcome is not Outcome.NOT_DONE:
-            self._refusals += failure.is_answer or failure.is_ambiguous
-        if is_lasting or self._refusals >= _REFUSALS_MAX:
-            self.fail_all(failure.to_error())
+            subscription.refusals += failure.is_answer or failure.is_internal
+        if is_lasting or subscription.refusals >= _REFUSALS_MAX:
+            raise failure.to_error()
 
-    def _move(self, not_before: float) -> None:
-        if time.monotonic() >= not_before:
-            for each in self._subscriptions:
-                each.moves += not each.is_paused
-            self._end(None)
-
-    def _end(self, failure: Failure | None) -> None:
-        if self._stream is not None:
-            self._stream.close()
-            self._stream, self._failure = None, failure
-            self._cluster.silence.watched = None
-            self._creating.clear()
-            self._by_id.clear()
-            self._ids.clear()
-            self._ended.set()
-
-    # ---- messages from the server ----
-
-    def _receive(self, member: Member, cluster_id: int, message: bytes) -> None:
-        if is_foreign(message, cluster_id):
-            return self._end(FOREIGN_ANSWER)
-        now = time.monotonic()
-        member.note_data(now - _BACKLOG_S, now)
+    def _receive(
+        self, subscription: Subscription, member: Member, message: bytes
+    ) -> Failure | None:
         reply = pb.WatchResponse.FromString(message)
-        if reply.created:
-            self._on_created(self._creating.popleft(), reply)
-        elif reply.watch_id == _ALL_WATCHES and not reply.canceled:
-            self._on_progress(reply.header.revision)
-        elif (subscription := self._by_id.get(reply.watch_id)) is None:
-            pass  # The watch was closed or paused.
-        elif reply.canceled:
-            self._on_canceled(subscription, reply)
-        else:
-            self._on_events(subscription, reply, len(message))
-
-    def _on_created(self, subscription: Subscription, reply: pb.WatchResponse) -> None:
-        if changed := subscription.home.check_watch(reply.header):
-            self.remove(subscription, changed)
-            if reply.canceled or self._stream is None:
-                return None
+        if reply.created and (changed := subscription.home.check_watch(reply.header)):
+            raise changed
         if reply.canceled:
-            return self._on_canceled(subscription, reply)
-        self._by_id[reply.watch_id], self._ids[subscription] = subscription, reply.watch_id
-        subscription.was_accepted, subscription.rejections = True, 0
-        revision = reply.header.revision
-        if subscription not in self._subscriptions:
-            self._cancel(subscription)
-        elif subscription.delivered_revision > revision and not subscription.early_start:
-            # A member reports no progress to a stream while one of its watches is in the future.
-            self._cancel(subscription)
-            self._create(subscription, early_start=revision + 1)
-        subscription.created.set()
+            return _explain_cancellation(subscription, reply)
+        if reply.created:
+            subscription.was_accepted = True
+            subscription.created.set()
+        elif reply.events:
+            now = time.monotonic()
+            member.note_data(now - _BACKLOG_S, now)
+            subscription.pieces += reply.events
+            subscription.pieces_bytes += len(message)
+            if not reply.fragment:
+                subscription.deliver_pieces()
+        elif not subscription.pieces:
+            subscription.note_progress(reply.header.revision)
+        return None
 
-    def _on_progress(self, revision: int) -> None:
-        self._failures = self._refusals = 0
-        self._progress_replies += 1
-        for each in self._ids:
-            # The reply to an earlier request says nothing about a watch that was created later.
-            if self._progress_replies > each.earlier_progress_requests and not each.pieces:
-                each.next_revision = max(each.next_revision, revision + 1)
-                each.moves = 0
 
-    def _on_events(self, subscription: Subscription, reply: pb.WatchResponse, size: int) -> None:
-        self._failures = self._refusals = 0
-        # A resumed watch may start early, and no event is delivered twice.
-        last = subscription.delivered_revision
-        subscription.pieces += [event for event in reply.events if event.kv.mod_revision > last]
-        subscription.pieces_bytes += size if subscription.pieces else 0
-        if subscription.pieces and not reply.fragment:
-            subscription.deliver_pieces()
-            if subscription.is_paused:
-                self._cancel(subscription)
-
-    def _on_canceled(self, subscription: Subscription, reply: pb.WatchResponse) -> None:
-        # The server puts gRPC's description of the status before its own words.
-        reason = reply.cancel_reason.rpartition("desc = ")[2]
-        failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
-        if reply.created and "too many requests" in reason:
-            self._cluster.last_failure = f"the creation of a watch: {reason}"
-            return self._create_later(subscription)
-        if subscription.early_start and 0 < reply.compact_revision <= subscription.next_revision:
-            self._cancel(subscription)
-            return self._create(subscription)  # Only unwanted revisions have been compacted.
-        if reply.compact_revision:
-            lost = f"the watch cannot continue at revision {subscription.next_revision}"
-            error: KeelError = CompactedError(
-                f"{lost}: everything before {reply.compact_revision} has been compacted"
-            )
-        elif "permission denied" in reason:
-            error = PermissionDeniedError(reason)
-        elif reply.created and failure.outcome is Outcome.UNKNOWN:
-            error = failure.to_error()
-        else:
-            return self._end(failure)
-        self.remove(subscription, error)
+def _explain_cancellation(subscription: Subscription, reply: pb.WatchResponse) -> Failure:
+    """Raises the error if another attempt would not help."""
+    if reply.compact_revision:
+        raise CompactedError(
+            f"the watch cannot continue at revision {subscription.next_revision}: "
+            f"everything before {reply.compact_revision} has been compacted"
+        )
+    # The server puts gRPC's description of the status before its own words.
+    reason = reply.cancel_reason.rpartition("desc = ")[2]
+    if "permission denied" in reason:
+        raise PermissionDeniedError(reason)
+    failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
+    if reply.created and failure.outcome is Outcome.UNKNOWN:
+        raise failure.to_error()
+    return failure

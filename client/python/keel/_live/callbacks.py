@@ -8,9 +8,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-import threading
 from typing import Any, Callable, NamedTuple, TypeVar
 
+from .._core import fork
 from .._core.waiting import ASYNCIO, Signal
 from .._errors import InvalidArgumentError, KeelError
 from .job import Job, log
@@ -36,8 +36,7 @@ async def try_in_thread(function: Callable[[], object]) -> Outcome:
             outcome = Outcome(error=error)
         ended.set()
 
-    # An executor's thread would keep the program from exiting while a callback blocks.
-    threading.Thread(target=run, name="keel-callback", daemon=True).start()
+    fork.run_aside("keel-callback", run)
     await ASYNCIO.wait(ended)
     return outcome
 

@@ -155,7 +155,9 @@ class ConfigJob(Job):
         reading = None if self.ready.is_set else await self._load()
         self.ready.set()
         start = b"__keel/instances/%b@" % self._prefix
-        report = KeptKey(self, lambda lease: start + b"%x" % lease, self._make_report(), self._health)
+        report = KeptKey(
+            self, lambda lease: start + b"%x" % lease, self._make_report(), self._health
+        )
         self.spawn(report.run("report the version of"))
 
         async def follow() -> None:
@@ -202,6 +204,7 @@ class ConfigJob(Job):
     async def _update(self, report: KeptKey) -> _Reading:
         reading = await self._read()
         await self._take_first_acceptable(reading.offers)
+        self.refreshed.set()
         if self.current.version != self._announced:
             self._announced = self.current.version
             await self._on_change.notify(self.current)

@@ -16,7 +16,7 @@ from typing import Any, Callable, Generic, TypeVar
 from .. import _proto as pb
 from .._core import fork
 from .._core.methods import RANGE, SCAN
-from .._core.waiting import ASYNCIO, Signal, backoff_s, run_blocking
+from .._core.waiting import ASYNCIO, BLOCKING, Signal, backoff_s, run_blocking
 from .._core.watches import Subscription
 from .._errors import (
     ClosedError,
@@ -68,6 +68,9 @@ class Job:
         self.engine = store.engine
         self.is_closed = False
         self.ready = Signal()  # set when `start` may return
+        # In uWSGI's loader, a job stands still after its start, and the workers go on with it.
+        self.is_from_loader = fork.is_loader()
+        self.refreshed = Signal()  # set when a child has read the cluster itself
         self._error: BaseException | None = None
         self._ended = Signal()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -79,15 +82,16 @@ class Job:
         raise NotImplementedError
 
     async def start(self: J) -> J:
-        try:
-            if not self.engine.post(self._begin):
-                raise self.engine.closed_error()
-            await self.store.waiter.wait(self.ready)
-            if self._error is not None:
-                raise self._error
-        except BaseException:
-            self._stop()
-            raise
+        with self.engine.thread.running():
+            try:
+                if not self.engine.post(self._begin):
+                    raise self.engine.closed_error()
+                await self.store.waiter.wait(self.ready)
+                if self._error is not None:
+                    raise self._error
+            except BaseException:
+                self._stop()
+                raise
         if self.runs_in_children:
             _jobs_for_children.add(self)
         if self.is_closed:  # The client was closed meanwhile.
@@ -136,7 +140,7 @@ class Job:
 
     def reset_in_child(self) -> None:
         """Forgets the parent's threads and tasks."""
-        self._tasks, self._ended = set(), Signal()
+        self._tasks, self._ended, self.refreshed = set(), Signal(), Signal()
 
     def resume_in_child(self) -> None:
         with contextlib.suppress(ClosedError):
@@ -280,7 +284,7 @@ def _after_fork_in_child() -> None:
         job.reset_in_child()
 
     def resume() -> None:
-        time.sleep(_CHILD_PAUSE_S)
+        time.sleep(0 if jobs[0].is_from_loader else _CHILD_PAUSE_S)
         for job in jobs:
             job.resume_in_child()
 
@@ -301,7 +305,12 @@ class Handle(Generic[J]):
     @property
     def _job(self) -> J:
         fork.check_process()  # A child that only reads its config must resume the job too.
-        return self._own_job
+        job = self._own_job
+        if job.is_from_loader and not (job.refreshed.is_set or job.is_closed or fork.is_loader()):
+            # A new worker may have inherited a version that is days old.
+            run_blocking(BLOCKING.wait(job.refreshed, PATIENCE_S))
+            job.refreshed.set()
+        return job
 
 
 class BlockingHandle(Handle[J]):

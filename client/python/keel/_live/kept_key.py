@@ -11,7 +11,7 @@ from .._core.methods import PUT
 from .._core.waiting import ASYNCIO, Signal
 from .._errors import LeaseNotFoundError, LoginError, PermissionDeniedError
 from .callbacks import Callback
-from .job import PATIENCE_S, Job
+from .job import PATIENCE_S, Job, log
 
 _TTL_S = 10
 _HEALTH_INTERVAL_S = 3
@@ -24,7 +24,7 @@ class KeptKey:
         self, job: Job, make_key: Callable[[int], bytes], value: bytes, health: Callback
     ) -> None:
         """`make_key` gets the id of the lease. The key exists only while `health` returns true."""
-        self._health = health
+        self._health, self._has_warned = health, False
         self._job, self._make_key, self._value = job, make_key, value
         self.is_ending = False
         self._changed = Signal()
@@ -55,7 +55,22 @@ class KeptKey:
         self._lease = self._lost_lease = None
 
     async def _is_healthy(self) -> bool:
-        return not self._health.is_given or bool((await self._health.call()).result)
+        if not self._health.is_given:
+            return True
+        # A function that hangs must not keep the key.
+        timer = asyncio.get_running_loop().call_later(_TTL_S, self._abandon_lease)
+        try:
+            result, error = await self._health.call()
+        finally:
+            timer.cancel()
+        if error is not None and not self._has_warned:
+            log.warning("is_healthy of %s has failed", self._job.subject, exc_info=error)
+        self._has_warned = error is not None
+        return bool(result)
+
+    def _abandon_lease(self) -> None:
+        if self._lease is not None:
+            self._lease.abandon()
 
     async def _watch_health(self) -> None:
         while True:

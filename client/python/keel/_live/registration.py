@@ -16,8 +16,6 @@ from .releases import check_labels
 
 
 class RegistrationJob(Job):
-    runs_in_children = False
-
     def __init__(
         self,
         store: Store,
@@ -39,12 +37,15 @@ class RegistrationJob(Job):
         key = self._prefix + to_bytes(address)
         instance = Instance(address, weight, {} if labels is None else check_labels(labels))
         super().__init__(store, f"{address} as an instance of {name!r}")
-        health = Callback(self, "is_healthy", is_healthy)
-        self._key = KeptKey(self, lambda _: key, encode_instance(instance), health)
+        self.runs_in_children = self.is_from_loader
+        self._health = Callback(self, "is_healthy", is_healthy)
+        self._name, self._value = key, encode_instance(instance)
 
     async def run(self) -> None:
+        self._key = KeptKey(self, lambda _: self._name, self._value, self._health)
+        self.refreshed.set()
         wait_s = 0 if self.is_outage_known else PATIENCE_S
-        self.engine.loop.call_later(wait_s, self._go_on_in_background, wait_s)
+        self.engine.thread.loop.call_later(wait_s, self._go_on_in_background, wait_s)
         try:
             await self._key.run("register")
         except REFUSALS as error:

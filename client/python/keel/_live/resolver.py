@@ -53,6 +53,8 @@ class ResolverJob(Job):
         super().reset_in_child()
         # Another thread of the parent may have held the picker's lock.
         self.picker, self._changed, self._revision = Picker(self.instances), Signal(), 0
+        if self.is_from_loader:  # Its pause was no outage.
+            self._confirmed_at = time.monotonic()
 
     async def run(self) -> None:
         if not self.ready.is_set:
@@ -97,6 +99,7 @@ class ResolverJob(Job):
             self._grace_ends_at = now + _GRACE_S
         await self._publish()
         self._revision, self._confirmed_at = revision, now
+        self.refreshed.set()
 
     async def _follow(self) -> None:
         """Applies the changes of the keys, until they must be listed again."""

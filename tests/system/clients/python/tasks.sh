@@ -1,6 +1,6 @@
 #!/bin/bash
 # The tasks of the Python client, as tests/system/clients/README.md describes them.
-# They use Debian's Python with its grpcio and protobuf, unless KEEL_PYTHON names another one.
+# They use Debian's Python with its protobuf, unless KEEL_PYTHON names another one.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 library=$(cd "$here/../../../../client/python" && pwd)
@@ -46,7 +46,7 @@ case $task in
         --exclude '_proto.py*' "$library" "$here"
     done
     "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
-    # These use the installed library, with the newest grpcio and protobuf.
+    # These use the installed library, with the newest protobuf. The tests start their members with grpcio.
     "$tools/python" -m pytest --quiet --override-ini pythonpath=../.. \
       "$library"/tests/{test_*,with_*,under_gunicorn}.py
     ;;

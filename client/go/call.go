@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 const (
@@ -33,37 +31,32 @@ type call struct {
 	immediateRetries, backoffs int
 }
 
-// call sends a request, and repeats it as far as that is safe.
+// call is callFields for the messages of etcd's API module.
 func (c *Client) call(ctx context.Context, m method, request, reply message) error {
 	encoded, err := marshal(request)
 	if err != nil {
 		return errorf(ErrInvalidArgument, "%w", err)
 	}
+	encoded, err = c.callFields(ctx, m, encoded)
+	if err == nil && unmarshal(encoded, reply) != nil {
+		return invalidReplyError(m)
+	}
+	return err
+}
+
+// callFields sends a request, and repeats it as far as that is safe.
+func (c *Client) callFields(ctx context.Context, m method, request fields) (reply fields, err error) {
 	onEnd := func(error) {}
 	if c.config.Observer != nil {
 		ctx, onEnd = c.config.Observer(ctx, m.path[1:])
 	}
-	encoded, err = c.callEncoded(ctx, m, encoded)
+	reply, err = c.callEncoded(ctx, m, request)
 	onEnd(err)
-	if err != nil {
-		return err
+	if !reply.isWellFormed() {
+		return nil, invalidReplyError(m)
 	}
-	if err := unmarshal(encoded, reply); err != nil {
-		return invalidReplyError(m)
-	}
-	c.discovery.onHeader(reply.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader())
-	return nil
-}
-
-// callFields calls a method that etcd's API module does not have, and returns the reply
-// without its header.
-func (c *Client) callFields(ctx context.Context, m method, request fields) (fields, error) {
-	// Any types will do that leave all but the header among their unknown fields.
-	var carrier pb.StatusRequest
-	var reply pb.CompactionResponse
-	request.attachTo(&carrier)
-	err := c.call(ctx, m, &carrier, &reply)
-	return extensionsOf(&reply), err
+	c.discovery.onTerm(uint64(reply.nested(fieldHeader).int(fieldRaftTerm)))
+	return reply, err
 }
 
 func invalidReplyError(m method) error {

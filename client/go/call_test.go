@@ -384,3 +384,17 @@ func TestAClientThatIsBeingClosedGrantsNoLease(t *testing.T) {
 	_, err = client.Grant(background, time.Hour)
 	failsWith(t, err, ErrClosed)
 }
+
+func TestAWriteWhoseReplyIsDamagedHasAnUnknownOutcome(t *testing.T) {
+	succeeded := fields{}.withFlag(fieldTxnSucceeded, true)
+	for _, reply := range []string{
+		"\x0a\x05", // The header ends early.
+		"\x0a\x01\xff",
+		string(succeeded),
+		string(succeeded.withBytes(fieldTxnResponses, fields{}.withText(fieldResponseRange, "\xff"))),
+	} {
+		member := (&fakeMember{txn: func(stream grpc.ServerStream) error { return stream.SendMsg([]byte(reply)) }}).start(t)
+		client := newClient(t, Config{Endpoints: []string{member.address}})
+		failsWith(t, errorOf(client.Commit(background, Txn{Then: []Op{OpPut("key", "value")}})), ErrOutcomeUnknown)
+	}
+}

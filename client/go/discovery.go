@@ -62,9 +62,9 @@ func (d *discovery) refreshIfDue() {
 	}
 }
 
-// onHeader notices a new leader even if the old one still forwards all calls.
-func (d *discovery) onHeader(header *pb.ResponseHeader) {
-	if known := d.term.Load(); header.GetRaftTerm() > known && d.term.CompareAndSwap(known, header.RaftTerm) && known != 0 {
+// onTerm notices a new leader even if the old one still forwards all calls.
+func (d *discovery) onTerm(term uint64) {
+	if known := d.term.Load(); term > known && d.term.CompareAndSwap(known, term) && known != 0 {
 		d.refresh()
 	}
 }

@@ -30,8 +30,8 @@ func (e expectedCluster) allows(id uint64) bool {
 	return e == anyCluster || id == 0 || id == uint64(e)
 }
 
-// clusterOf reads the id without decoding the reply. It is field 1 of the header, which is field 1.
-func clusterOf(reply fields) uint64 { return uint64(reply.nested(1).int(1)) }
+// clusterOf reads the id without decoding the reply. It is field 1 of the header.
+func clusterOf(reply fields) uint64 { return uint64(reply.nested(fieldHeader).int(1)) }
 
 // isForeign reports whether the answer to an attempt must not count, because it may come from
 // another cluster.

@@ -3,6 +3,7 @@ module keel/client
 go 1.23.0
 
 require (
+	github.com/goccy/go-json v0.12.0
 	go.etcd.io/etcd/api/v3 v3.6.4
 	go.opentelemetry.io/otel v1.34.0
 	go.opentelemetry.io/otel/metric v1.34.0

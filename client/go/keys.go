@@ -1,7 +1,7 @@
 package keel
 
 import (
-	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -102,7 +102,7 @@ func (r Range) after(key string, isDescending bool) (Range, bool) {
 // Pad returns a number as it appears in the key of a row: with zeros up to 20 digits, so that the
 // keys sort by it.
 func Pad(number int64) string {
-	digits, isNegative := strings.CutPrefix(fmt.Sprint(number), "-")
+	digits, isNegative := strings.CutPrefix(strconv.FormatInt(number, 10), "-")
 	padded := strings.Repeat("0", numberDigits-len(digits)) + digits
 	if isNegative {
 		return "-" + padded

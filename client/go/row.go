@@ -32,7 +32,8 @@ func (r Row[T]) Number() int64 {
 // parseDecimal accepts only the text that a number of at least 0 prints as.
 func parseDecimal(text string) (number int64, ok bool) {
 	number, err := strconv.ParseInt(text, 10, 64)
-	return number, err == nil && number >= 0 && strconv.FormatInt(number, 10) == text
+	// ParseInt also accepts a sign and leading zeros.
+	return number, err == nil && (text[0] > '0' || text == "0")
 }
 
 // storedID returns an id as it appears in the key. It can be a pending Ref of the transaction.

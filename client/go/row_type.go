@@ -119,6 +119,13 @@ func checkValue(field reflect.StructField, name string, value any) error {
 		}
 		return nil
 	}
+	switch value.(type) {
+	case string, int, int64, bool:
+		// The usual values fit a field of their own type, unless its tag wants them in quotes.
+		if content.Type() == field.Type && !strings.Contains(field.Tag.Get("json"), ",string") {
+			return nil
+		}
+	}
 	data, err := json.Marshal(Fields{name: addressOf(content)})
 	if err != nil {
 		return err

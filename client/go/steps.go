@@ -20,6 +20,8 @@ const (
 	pendingMark = "\x00"
 )
 
+var tableCounters = Prefix("__keel/counters/")
+
 // A query is a read of a table, a key or a range.
 type query struct {
 	request string // an encoded QueryRequest
@@ -33,7 +35,7 @@ func (r read) query() query {
 		withInt(fieldQueryLimit, int64(r.limit)).withFlag(fieldQueryReverse, r.isDescending)
 	q := query{request: string(request), keys: r.keys, isLong: !r.keys.isSingle()}
 	// A pending id needs its insert, which may go to any table. An insert also changes its table's counter.
-	if strings.Contains(r.keys.start, "/"+pendingMark) || r.keys.overlaps(Prefix("__keel/counters/")) {
+	if strings.Contains(r.keys.start, "/"+pendingMark) || r.keys.overlaps(tableCounters) {
 		q.keys = Prefix("")
 	}
 	return q

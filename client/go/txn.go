@@ -38,7 +38,7 @@ type OpResult struct {
 	Deleted   int64      // the number of keys that [OpDelete] has deleted
 	Counter   int64      // the new value after [OpAdd]
 
-	extensions fields
+	extensions fields // the encoded ResponseOp, with the fields that etcd does not have
 }
 
 func (r OpResult) insertedNumber() int64 {
@@ -51,7 +51,7 @@ func (r OpResult) updatedRow() []byte {
 
 // An Op is an operation of a [Txn].
 type Op struct {
-	request *pb.RequestOp
+	request fields // an encoded RequestOp
 	traits
 }
 
@@ -72,10 +72,8 @@ func (t *traits) add(other traits) {
 func OpGet(keys Range) Op { return opRange(read{keys: keys}.request(0)) }
 
 func opRange(request *pb.RangeRequest) Op {
-	return Op{
-		&pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: request}},
-		traits{isLong: len(request.RangeEnd) > 0},
-	}
+	return etcdOp(&pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: request}},
+		traits{isLong: len(request.RangeEnd) > 0})
 }
 
 // OpPut stores a value, as [Client.Put] does.
@@ -87,19 +85,14 @@ func OpPut(key string, value any, options ...PutOption) Op {
 }
 
 func (p *put) op() Op {
-	return Op{
-		&pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: p.request()}},
-		traits{writes: true},
-	}
+	return etcdOp(&pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: p.request()}}, traits{writes: true})
 }
 
 // OpDelete deletes a key or a prefix.
 func OpDelete(keys Range) Op {
 	request := &pb.DeleteRangeRequest{Key: []byte(keys.start), RangeEnd: []byte(keys.end)}
-	return Op{
-		&pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}},
-		traits{writes: true, isLong: !keys.isSingle()},
-	}
+	return etcdOp(&pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}},
+		traits{writes: true, isLong: !keys.isSingle()})
 }
 
 // OpAdd adds to a counter, as [Client.Add] does.
@@ -115,36 +108,39 @@ func OpAdd(key string, delta int64, options ...AddOption) Op {
 	return keelOp(fieldRequestAdd, add, nil)
 }
 
+func etcdOp(request *pb.RequestOp, t traits) Op {
+	// Only a string field could fail, and neither operations nor conditions have one.
+	encoded, _ := marshal(request)
+	return Op{encoded, t}
+}
+
 // keelOp returns a write that etcd's API module does not have. With an error, its transaction is
 // not sent.
 func keelOp(kind protowire.Number, encoded fields, err error) Op {
-	request := &pb.RequestOp{}
-	fields{}.withBytes(kind, encoded).attachTo(request)
-	return Op{request, traits{writes: true, err: err}}
+	return Op{fields{}.withBytes(kind, encoded), traits{writes: true, err: err}}
 }
 
-func (t Txn) request() (*pb.TxnRequest, traits) {
-	var all traits
-	request := &pb.TxnRequest{}
+func (t Txn) request() (request fields, all traits) {
 	for _, condition := range t.If {
 		if condition.compare == nil {
 			all.err = errorf(ErrInvalidArgument, "the transaction has an empty Condition")
 			continue
 		}
 		all.add(traits{err: condition.err})
-		request.Compare = append(request.Compare, condition.compare)
+		encoded, _ := marshal(condition.compare)
+		request = request.withBytes(fieldTxnCompare, encoded)
 	}
-	requestsOf := func(ops []Op) (requests []*pb.RequestOp) {
+	add := func(branch protowire.Number, ops []Op) {
 		for _, op := range ops {
 			if op.request == nil {
 				op.err = errorf(ErrInvalidArgument, "the transaction has an empty Op")
 			}
 			all.add(op.traits)
-			requests = append(requests, op.request)
+			request = request.withBytes(branch, op.request)
 		}
-		return requests
 	}
-	request.Success, request.Failure = requestsOf(t.Then), requestsOf(t.Else)
+	add(fieldTxnSuccess, t.Then)
+	add(fieldTxnFailure, t.Else)
 	return request, all
 }
 
@@ -164,48 +160,52 @@ func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
 func (c *Client) commit(ctx context.Context, txn Txn, mode int64) (TxnResult, error) {
 	request, traits := txn.request()
 	if mode != modeBranches {
-		fields{}.withInt(fieldTxnMode, mode).attachTo(request)
+		request = request.withInt(fieldTxnMode, mode)
 	}
 	if traits.err != nil {
 		return TxnResult{}, traits.err
 	}
 	m := methodTxn
 	m.writes, m.isLong, m.isClaim = traits.writes && mode != modePreview, traits.isLong, traits.isClaim
-	var reply pb.TxnResponse
-	if err := c.call(ctx, m, request, &reply); err != nil {
+	reply, err := c.callFields(ctx, m, request)
+	if err != nil {
 		return TxnResult{}, err
 	}
+	result, err := txnResultOf(reply)
 	executed := txn.Else
-	if reply.Succeeded || mode == modePreview {
+	if result.Succeeded || mode == modePreview {
 		executed = txn.Then
-	} else if mode == modeSteps {
+	} else if mode == modeSteps && err == nil {
 		return TxnResult{}, nil
 	}
-	if len(reply.Responses) != len(executed) {
+	if err != nil || len(result.Results) != len(executed) {
 		return TxnResult{}, invalidReplyError(m)
 	}
-	return txnResultOf(&reply), nil
+	return result, nil
 }
 
-func txnResultOf(reply *pb.TxnResponse) TxnResult {
+func txnResultOf(reply fields) (TxnResult, error) {
+	header := &pb.ResponseHeader{}
+	err := unmarshal(reply.nested(fieldHeader), header)
 	result := TxnResult{
-		Succeeded: reply.Succeeded,
-		Revision:  reply.Header.GetRevision(),
-		ClusterID: reply.Header.GetClusterId(),
-		Results:   make([]OpResult, len(reply.Responses)),
-		header:    reply.Header,
-		timeMs:    extensionsOf(reply).int(fieldTxnTime),
+		Succeeded: reply.int(fieldTxnSucceeded) != 0,
+		Revision:  header.Revision,
+		ClusterID: header.ClusterId,
+		header:    header,
+		timeMs:    reply.int(fieldTxnTime),
 	}
-	for i, response := range reply.Responses {
-		switch each := response.Response.(type) {
-		case *pb.ResponseOp_ResponseRange:
-			result.Results[i].KeyValues = keyValuesOf(each.ResponseRange.GetKvs())
-		case *pb.ResponseOp_ResponseDeleteRange:
-			result.Results[i].Deleted = each.ResponseDeleteRange.GetDeleted()
-		case nil:
-			extensions := extensionsOf(response)
-			result.Results[i] = OpResult{Counter: extensions.nested(fieldResponseAdd).int(fieldAddValue), extensions: extensions}
+	for response := range reply.each(fieldTxnResponses) {
+		each := OpResult{
+			Deleted:    response.nested(fieldResponseDelete).int(fieldDeleted),
+			Counter:    response.nested(fieldResponseAdd).int(fieldAddValue),
+			extensions: response,
 		}
+		if encoded := response.nested(fieldResponseRange); encoded != nil {
+			var found pb.RangeResponse
+			err = cmp.Or(err, unmarshal(encoded, &found))
+			each.KeyValues = keyValuesOf(found.Kvs)
+		}
+		result.Results = append(result.Results, each)
 	}
-	return result
+	return result, err
 }

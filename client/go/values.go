@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	fastjson "github.com/goccy/go-json"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/protoadapt"
 )
@@ -317,11 +318,21 @@ func isDocument(t reflect.Type) bool {
 	return t == reflect.TypeFor[json.RawMessage]() || t.Kind() == reflect.Interface
 }
 
+// unmarshalJSON reads a row several times as fast as package json. That package still decides about
+// the data that the faster one refuses, so that callers get its types of errors.
+func unmarshalJSON(value reflect.Value, data []byte) error {
+	if fastjson.Unmarshal(data, addressOf(value)) == nil {
+		return nil
+	}
+	value.SetZero()
+	return json.Unmarshal(data, addressOf(value))
+}
+
 func decodeJSON(value reflect.Value, data []byte) error {
 	if !utf8.Valid(data) {
 		return errors.New("it is not UTF-8")
 	}
-	if err := json.Unmarshal(data, addressOf(value)); err != nil {
+	if err := unmarshalJSON(value, data); err != nil {
 		value.SetZero()
 		if quoted, _ := json.Marshal(string(data)); value.Type() == reflect.TypeFor[json.RawMessage]() || json.Unmarshal(quoted, addressOf(value)) != nil {
 			return err

@@ -21,6 +21,16 @@ func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
 		file, message, declaration string
 		number                     int
 	}{
+		{"keel/kv.proto", "TxnResponse", "etcdserverpb.ResponseHeader header", fieldHeader},
+		{"etcdserverpb/header.proto", "ResponseHeader", "uint64 raft_term", fieldRaftTerm},
+		{"keel/kv.proto", "TxnRequest", "repeated Compare compare", fieldTxnCompare},
+		{"keel/kv.proto", "TxnRequest", "repeated RequestOp success", fieldTxnSuccess},
+		{"keel/kv.proto", "TxnRequest", "repeated RequestOp failure", fieldTxnFailure},
+		{"keel/kv.proto", "TxnResponse", "bool succeeded", fieldTxnSucceeded},
+		{"keel/kv.proto", "TxnResponse", "repeated ResponseOp responses", fieldTxnResponses},
+		{"keel/kv.proto", "ResponseOp", "etcdserverpb.RangeResponse response_range", fieldResponseRange},
+		{"keel/kv.proto", "ResponseOp", "etcdserverpb.DeleteRangeResponse response_delete_range", fieldResponseDelete},
+		{"etcdserverpb/kv.proto", "DeleteRangeResponse", "int64 deleted", fieldDeleted},
 		{"mvccpb/kv.proto", "KeyValue", "int64 expires_at_ms", fieldExpiresAt},
 		{"keel/kv.proto", "PutRequest", "int64 ttl_ms", fieldPutTTL},
 		{"keel/kv.proto", "PutRequest", "bool create_only", fieldPutCreateOnly},

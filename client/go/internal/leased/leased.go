@@ -155,6 +155,10 @@ func (k *Key) start(result error) {
 }
 
 func (k *Key) isHealthy() (is bool) {
+	if lease := k.lease; lease != nil {
+		// A function that hangs must not keep the key.
+		defer time.AfterFunc(leaseTTL, func() { _ = lease.Revoke(context.Background()) }).Stop()
+	}
 	_ = follow.Guard("the health function", func() error {
 		is = k.settings.IsHealthy == nil || k.settings.IsHealthy()
 		return nil

@@ -14,9 +14,11 @@ These compare Keel with the current etcd, or with the programs after --peer, suc
   --partitions  Failover from a leader that is frozen or cut off, libkeel's longest wait, and
                 needless elections under load, jitter and slow syncs. It needs root.
 
-This compares Keel with PostgreSQL:
+These compare Keel with PostgreSQL:
   --shop        Orders, pages of orders and a task queue, through Keel's Go library, also in a store
                 that has aged. It needs Go, and micromamba or an installed PostgreSQL.
+  --shop --long About eight minutes with a million orders and separate clients: sustained writes,
+                and reads from Go and Python. As root, also with little memory and a slow disk.
 
 These measure Keel alone:
   --costs       Another user's latency beside the most expensive request of each method.
@@ -31,10 +33,15 @@ command_bench() {
   [[ "${1:-}" == --* ]] || die_usage "bench: name a benchmark, such as --apps"
   local name="${1#--}"
   shift
+  if [[ "${name}" == shop && "${1:-}" == --long ]]; then
+    name=shop_long
+    shift
+  fi
   local -a programs=(keeld) packages=()
   case "${name}" in
     apps) programs+=(slow-syncs) ;;
     aged | costs | shop) ;;
+    shop_long) programs+=(slow-reads) ;;
     restart | data | scenarios) programs+=(data-load) ;;
     partitions)
       programs+=(steady-client slow-syncs)

@@ -6,7 +6,9 @@ keel_link_allocator(data-load)
 keel_program(steady-client SOURCES steady_client.cc DEPS keel_client LINKS ${KEEL_GFLAGS})
 # The slow disk of apps_bench.py and partitions_bench.py.
 keel_program(slow-syncs SOURCES slow_syncs.cc)
+# The slow disk of shop_long_bench.py.
+keel_program(slow-reads SOURCES slow_reads.cc)
 
 if(KEEL_SANITIZE OR NOT TARGET keeld)
-  set_target_properties(data-load steady-client slow-syncs PROPERTIES EXCLUDE_FROM_ALL TRUE)
+  set_target_properties(data-load steady-client slow-syncs slow-reads PROPERTIES EXCLUDE_FROM_ALL TRUE)
 endif()

@@ -29,6 +29,7 @@ from etcd3 import etcdrpc as rpc
 
 from tests.bench.aged_bench import Client, delete, prefix, put
 from tests.bench.data_side import CALL_TIMEOUT_S, describe_machine, require, run_client, run_main, show_progress
+from tests.bench.limits import drop_from_cache, limit_memory
 from tests.bench.report import format_number, print_cells
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, STEADY_LEADER, Cluster
@@ -60,32 +61,6 @@ def numbered(table, number):
 def extend(message, fields):
     message.MergeFromString(fields)
     return message
-
-
-@contextlib.contextmanager
-def limit_memory(name, size_bytes):
-    """Yields a command that runs a program in a cgroup with so much memory."""
-    own_v1 = re.search(r"^\d+:memory:(.*)", pathlib.Path("/proc/self/cgroup").read_text(encoding="utf-8"), re.MULTILINE)
-    if size_bytes == 0:
-        yield []
-    elif not own_v1:
-        yield ["systemd-run", "--quiet", "--scope", "--collect", f"--property=MemoryMax={size_bytes}", "--property=MemorySwapMax=0"]
-    else:
-        group = pathlib.Path(f"/sys/fs/cgroup/memory{own_v1[1]}/keel-bench-{os.getpid()}-{name}")
-        group.mkdir()
-        try:
-            (group / "memory.limit_in_bytes").write_text(str(size_bytes))
-            (group / "memory.swappiness").write_text("0")
-            yield ["sh", "-c", 'echo 0 >"$0" && exec "$@"', str(group / "cgroup.procs")]
-        finally:
-            group.rmdir()
-
-
-def drop_from_cache(paths):
-    for path in filter(pathlib.Path.is_file, paths):
-        with open(path, "rb") as file:
-            os.fsync(file)
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def print_usage(member):

@@ -6,6 +6,8 @@ their default settings, and take turns. The table shows medians, and only the ra
 
 An order has 300 bytes, and is indexed by its user and its status. The shop begins with 20 orders for each of 200 users.
 With --aged, a second cluster of Keel first gets that many further orders and finished tasks, and is compared with the young one.
+
+These runs are too short to reach a compaction or a checkpoint. `./run bench --shop --long` runs for longer.
 """
 
 import argparse
@@ -13,6 +15,7 @@ import contextlib
 import json
 import os
 import pathlib
+import pwd
 import shutil
 import signal
 import subprocess
@@ -41,47 +44,70 @@ CONDA_PACKAGE = "postgresql=18"
 
 
 class Postgres:
-    """A primary with two standbys. `stack` stops them, and deletes their data."""
+    """A primary with two standbys."""
 
-    def __init__(self, stack, programs):
-        self.stack = stack
+    name = "PostgreSQL"
+    SERVERS = ("primary", "standby1", "standby2")
+    START_OR_STOP_S_MAX = 300
+
+    def __init__(self, programs):
         self.programs = programs
-        self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="keel-postgres-")))
+        self.ports = free_ports(3)
+        self.address = f"postgres://shop@127.0.0.1:{self.ports[0]}/postgres?sslmode=disable"
         # PostgreSQL refuses to run as root.
-        self.settings = {"cwd": self.folder, "user": "nobody" if os.geteuid() == 0 else None, "stdin": subprocess.DEVNULL, "text": True}
-        if self.settings["user"]:
-            shutil.chown(self.folder, self.settings["user"])
-        port, *standby_ports = free_ports(3)
-        self.url = f"postgres://shop@127.0.0.1:{port}/postgres?sslmode=disable"
-        self.run("initdb", f"--pgdata={port}", "--username=shop", "--auth=trust", "--no-locale")
-        self.start(port)
-        for standby in standby_ports:
-            self.run("pg_basebackup", f"--dbname={self.url}", f"--pgdata={standby}", "--write-recovery-conf", "--checkpoint=fast")
-            self.start(standby)
-        wait_for("both standbys of PostgreSQL count for commits",
-                 lambda: self.query("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == "2")
+        self.user = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
+        self.folder = None
+        self.processes = []
 
-    def run(self, program, *arguments):
-        return subprocess.run([self.programs / program, *arguments], stdout=subprocess.PIPE, check=True, **self.settings).stdout.strip()
+    @contextlib.contextmanager
+    def serve(self, folder, runners=((), (), ())):
+        """Runs the servers with the data in a folder, which may be empty. A runner is a command that starts a server."""
+        self.folder, self.processes = folder, []
+        if self.user:
+            os.chown(folder, self.user.pw_uid, self.user.pw_gid)
+        with contextlib.ExitStack() as stack:
+            for name, port, runner in zip(self.SERVERS, self.ports, runners):
+                if not (folder / name).exists():
+                    self.create(name)
+                self.start(stack, name, port, runner)
+            wait_for("both standbys of PostgreSQL count for commits",
+                     lambda: self.query("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == "2")
+            yield
+            for process in self.processes:
+                process.send_signal(signal.SIGINT)
+                process.wait(self.START_OR_STOP_S_MAX)
+
+    def command(self, program, *arguments):
+        as_user = ["setpriv", f"--reuid={self.user.pw_uid}", f"--regid={self.user.pw_gid}", "--clear-groups"] if self.user else []
+        return [*as_user, self.programs / program, *arguments]
+
+    def run(self, *command):
+        return subprocess.run(self.command(*command), cwd=self.folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True,
+                              check=True).stdout.strip()
 
     def query(self, statement):
-        return self.run("psql", "--no-psqlrc", "--tuples-only", f"--command={statement}", self.url)
+        return self.run("psql", "--no-psqlrc", "--tuples-only", f"--command={statement}", self.address)
 
-    def start(self, port):
-        """Starts the server whose data directory is named after its port."""
-        log_path = self.folder / f"{port}.log"
-        command = [self.programs / "postgres", "-D", str(port), f"--port={port}", "--listen_addresses=127.0.0.1",
-                   "--unix_socket_directories=", "--synchronous_standby_names=ANY 1 (*)"]
-        with open(log_path, "wb") as log:
-            server = self.stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log, **self.settings))
-        self.stack.callback(server.send_signal, signal.SIGQUIT)
+    def log(self, name):
+        return (self.folder / f"{name}.log").read_text(encoding="utf-8")
 
-        def is_ready():
-            text = log_path.read_text(encoding="utf-8")
-            if server.poll() is not None:
-                sys.exit(f"bench: PostgreSQL has ended:\n{text}")
-            return "database system is ready to accept" in text
-        wait_for("PostgreSQL is ready", is_ready)
+    def create(self, name):
+        if name == "primary":
+            self.run("initdb", f"--pgdata={name}", "--username=shop", "--auth=trust", "--no-locale")
+        else:
+            self.run("pg_basebackup", f"--dbname={self.address}", f"--pgdata={name}", "--write-recovery-conf", "--checkpoint=fast")
+
+    def start(self, stack, name, port, runner):
+        command = self.command("postgres", "-D", name, f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories=",
+                               "--synchronous_standby_names=ANY 1 (*)", f"--primary_conninfo={self.address}")
+        with open(self.folder / f"{name}.log", "wb") as log:
+            server = stack.enter_context(subprocess.Popen([*runner, *command], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+        stack.callback(server.wait)  # After Ctrl-C, Popen would not wait.
+        stack.callback(server.send_signal, signal.SIGQUIT)
+        self.processes.append(server)
+        wait_for("PostgreSQL is ready", lambda: server.poll() is not None or "database system is ready to accept" in self.log(name), self.START_OR_STOP_S_MAX)
+        if server.poll() is not None:
+            raise RuntimeError(f"PostgreSQL has ended:\n{self.log(name)}")
 
 
 class Side:
@@ -145,12 +171,17 @@ def print_table(title, sides, results):
         print_row("  99th percentile, ms", medians(columns, "p99_ms"))
 
 
-def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def make_parser(description):
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default="build/bin/keeld")
     parser.add_argument("--client", help="the program of tests/bench/shop; the default is to build it as build/tools/shop-load")
     parser.add_argument("--postgres", type=pathlib.Path, metavar="FOLDER",
                         help=f"PostgreSQL's programs, such as /usr/lib/postgresql/15/bin; the default is conda-forge's {CONDA_PACKAGE}")
+    return parser
+
+
+def parse_options():
+    parser = make_parser(__doc__)
     parser.add_argument("--only", nargs="+", choices=LOADS, default=LOADS, metavar="LOAD", help=" ".join(LOADS))
     parser.add_argument("--aged", type=int, default=0, metavar="N", help="the number of old orders, and of finished tasks")
     parser.add_argument("--rounds", type=int, default=3)
@@ -169,8 +200,9 @@ def main():
     with contextlib.ExitStack() as stack:
         aged = [start_keel(stack, "aged", options, options.aged)] if options.aged else []
         young = start_keel(stack, "keeld", options)
-        postgres = Postgres(stack, programs)
-        rival = Side("postgres", options.client, postgres.url)
+        postgres = Postgres(programs)
+        stack.enter_context(postgres.serve(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="keel-postgres-")))))
+        rival = Side("postgres", options.client, postgres.address)
         postgres.query("ANALYZE stock, orders")
         print(f"{describe_machine()}; PostgreSQL {postgres.query('SHOW server_version')}")
         results = {load: measure([young, rival, *aged], load, options) for load in options.only}

@@ -3,14 +3,17 @@
 import argparse
 import concurrent.futures
 import contextlib
+import os
 import re
 import socket
 import subprocess
 import sys
+import time
 
 import pytest
 
 from tests.bench import apps_bench, restart_bench
+from tests.bench.limits import copy_to_slow_disk
 from tests.support import http2
 from tests.support.cluster import STEADY_LEADER
 from tests.support.settings import program_path
@@ -106,6 +109,32 @@ def test_the_scenarios_have_all_their_figures(steady_leader):
     assert float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time"
 
 
-@pytest.mark.parametrize("name", ["data", "backup", "shop"])
+@pytest.mark.slow
+def test_the_long_shop_has_all_its_figures_and_reuses_its_orders(root, steady_leader, tmp_path):
+    flags = [f"--slow-reads={program_path('slow-reads')}", f"--keep={tmp_path}", "--rows=210", "--callers=2", "--seconds=0.1", "--write-seconds=0.1"]
+    output = bench("shop_long", *flags)
+    loads = re.findall(r"^\| (.*) callers(?: \| [\d,.]+){3} \|$", output, re.MULTILINE)
+    assert len(loads) == 9, "each load has two rates and their ratio"
+    for condition in ("from Python", "1 ms for each disk read"):
+        assert sum(condition in load for load in loads) == 2
+    assert "p99.9" in output and "checkpoint" in output
+    imported = {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")}
+    assert "changes of a status" in bench("shop_long", *flags, "--only", "writes")
+    assert imported and imported == {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")}, "a run changes only its own copy"
+
+
+@pytest.mark.slow
+def test_the_slow_disk_delays_reads_ahead_and_lets_them_overlap(root, tmp_path):
+    delay_s, block_bytes, offsets = 0.1, 4096, range(0, 10 << 20, 100 << 10)
+    (tmp_path / "file").write_bytes(b"x" * offsets.stop)
+    with copy_to_slow_disk(tmp_path, program_path("slow-reads"), int(delay_s * 1e6)) as copy, open(copy / "file", "rb") as file:
+        began = time.monotonic()
+        for offset in offsets:
+            os.posix_fadvise(file.fileno(), offset, block_bytes, os.POSIX_FADV_WILLNEED)
+        assert all(os.pread(file.fileno(), 1, offset) == b"x" for offset in offsets)
+        assert delay_s <= time.monotonic() - began < delay_s * len(offsets)
+
+
+@pytest.mark.parametrize("name", ["data", "backup", "shop", "shop_long"])
 def test_the_long_benchmarks_describe_their_flags(name):
     assert "--only" in bench(name, "--help")

@@ -33,6 +33,8 @@ func connectToKeel() keelShop {
 	return keelShop{must(keel.New(keel.Config{Endpoints: []string{*address}}))}
 }
 
+func (s keelShop) Close() { s.client.Close() }
+
 func stockKey(item int) string { return fmt.Sprint("stock/", item) }
 
 func (s keelShop) transact(write func(tx *keel.Tx)) {
@@ -55,6 +57,16 @@ func (s keelShop) Sell(order Order) {
 		orders.InsertTx(tx, order)
 	})
 }
+
+func (s keelShop) Import(batch []Order) {
+	s.transact(func(tx *keel.Tx) {
+		for _, order := range batch {
+			orders.InsertTx(tx, order)
+		}
+	})
+}
+
+func (s keelShop) Get(number int) Order { return must(orders.Get(background, s.client, number)) }
 
 func (s keelShop) SetStatus(number int, status string) {
 	check(orders.Update(background, s.client, number, keel.Set("status", status)))

@@ -12,11 +12,13 @@ import (
 // A postgresShop has a connection for each caller, and makes each step one prepared statement.
 type postgresShop struct{ pool *pgxpool.Pool }
 
-func connectToPostgres() postgresShop {
+func connectToPostgres(callerCount int) postgresShop {
 	config := must(pgxpool.ParseConfig(*address))
-	config.MaxConns = int32(*callers)
+	config.MaxConns = int32(callerCount)
 	return postgresShop{must(pgxpool.NewWithConfig(background, config))}
 }
+
+func (s postgresShop) Close() { s.pool.Close() }
 
 func (s postgresShop) changeOneRow(statement string, arguments ...any) {
 	if rows := must(s.pool.Exec(background, statement, arguments...)).RowsAffected(); rows != 1 {
@@ -40,6 +42,19 @@ func (s postgresShop) Sell(order Order) {
 		WITH taken AS (UPDATE stock SET remaining = remaining - 1 WHERE item = $1 RETURNING item)
 		INSERT INTO orders (item, buyer, status, note) SELECT item, $2, $3, $4 FROM taken RETURNING id`,
 		order.Item, order.User, order.Status, order.Note)
+}
+
+func (s postgresShop) Import(batch []Order) {
+	values := pgx.CopyFromSlice(len(batch), func(i int) ([]any, error) {
+		return []any{batch[i].User, batch[i].Item, batch[i].Status, batch[i].Note}, nil
+	})
+	must(s.pool.CopyFrom(background, pgx.Identifier{"orders"}, []string{"buyer", "item", "status", "note"}, values))
+}
+
+func (s postgresShop) Get(number int) (order Order) {
+	row := s.pool.QueryRow(background, "SELECT buyer, item, status, note FROM orders WHERE id = $1", number)
+	check(row.Scan(&order.User, &order.Item, &order.Status, &order.Note))
+	return order
 }
 
 func (s postgresShop) SetStatus(number int, status string) {

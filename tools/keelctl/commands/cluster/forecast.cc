@@ -53,6 +53,7 @@ Needs NeedsAfter(const Workload& workload, double seconds) {
   needs.reserve_bytes = std::clamp(needs.state_bytes / 20, kReserveBytesMin, kReserveBytesMax) +
                         2 * needs.state_bytes * record_bytes / version_bytes;
   const double rate = RateAt(workload, seconds);
+  needs.puts_per_second = rate;
   const double entry_bytes = workload.key_bytes + workload.value_bytes + kMessageOverheadBytes;
   needs.log_bytes = (workload.puts_per_second > 0 ? 3 : 2) * kSegmentBytes;
   needs.memory_bytes =

@@ -27,6 +27,7 @@ struct Workload {
 
 struct Needs {
   double keys = 0;
+  double puts_per_second = 0;
   double state_bytes = 0;               // the files of the store
   double log_bytes = 0;                 // the segments of the log
   double reserve_bytes = 0;             // must stay free (docs/reference/limits.md, Disk space)

@@ -131,6 +131,34 @@ std::optional<double> FindSmallestDisk(const Survey& survey) {
 
 std::string When(double seconds) { return seconds == 0 ? "now" : "in " + HumanSeconds(seconds); }
 
+struct Advice {
+  bool exceeds_one_cluster = false;
+  std::string text;
+};
+
+// docs/guides/scaling.md states the same limits: about the highest rate that we have measured, and
+// the size of a large host.
+Advice Advise(const Workload& workload, double horizon) {
+  // A member may receive a snapshot while its old state still exists, and that may use the reserve.
+  // The kernel's cache needs memory too.
+  const Needs end = NeedsAfter(workload, horizon);
+  const double disk_bytes =
+      end.state_bytes + end.log_bytes + std::max(end.state_bytes, end.reserve_bytes);
+  const double memory_bytes = 4 * end.memory_bytes;
+  std::string limits;
+  if (end.puts_per_second > 40'000) limits += ", more than 40,000 puts a second";
+  if (disk_bytes > 16e12) limits += ", more than 16 TB of disk";
+  if (memory_bytes > 512e9) limits += ", more than 512 GB of memory";
+  if (!limits.empty()) {
+    return {.exceeds_one_cluster = true,
+            .text = "this load exceeds one cluster within " + HumanSeconds(horizon) + ": it needs" +
+                    limits.substr(1) + "; docs/guides/scaling.md says what to do"};
+  }
+  return {.text = "advice for " + HumanSeconds(horizon) + ": disk " + HumanEstimate(disk_bytes) +
+                  ", memory " + HumanEstimate(memory_bytes) + ", network " +
+                  HumanEstimate(4 * end.network_bytes_per_second) + "/s for each member"};
+}
+
 std::string AsText(const Workload& workload, double disk_bytes, double horizon) {
   std::string out =
       HumanCount(workload.keys) + " keys of " + Fixed(workload.key_bytes, 0) + " + " +
@@ -154,14 +182,7 @@ std::string AsText(const Workload& workload, double disk_bytes, double horizon) 
          (full ? *full == 0 ? " is too small now" : " is full in " + HumanSeconds(*full)
                : " is not full within " + HumanSeconds(horizon)) +
          "\n";
-  // A member may receive a snapshot while its old state still exists, and that may use the reserve.
-  // The kernel's cache needs memory too.
-  const Needs end = NeedsAfter(workload, horizon);
-  return out + "advice for " + HumanSeconds(horizon) + ": disk " +
-         HumanEstimate(end.state_bytes + end.log_bytes +
-                       std::max(end.state_bytes, end.reserve_bytes)) +
-         ", memory " + HumanEstimate(4 * end.memory_bytes) + ", network " +
-         HumanEstimate(4 * end.network_bytes_per_second) + "/s for each member\n";
+  return out + Advise(workload, horizon).text + "\n";
 }
 
 std::string AsJson(const Workload& workload, double disk_bytes, double horizon) {
@@ -181,6 +202,7 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
                     .End());
   }
   const auto full = FullAfter(workload, disk_bytes, horizon);
+  const Advice advice = Advise(workload, horizon);
   return JsonObject()
              .Real("keys", workload.keys)
              .Real("keyBytes", workload.key_bytes)
@@ -189,6 +211,8 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
              .Real("newKeysPart", workload.new_keys_part)
              .Raw("forecast", moments.End())
              .Raw("fullInSeconds", full ? Fixed(*full, 0) : "null")
+             .Bool("exceedsOneCluster", advice.exceeds_one_cluster)
+             .Text("advice", advice.text)
              .End() +
          "\n";
 }

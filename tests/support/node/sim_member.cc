@@ -80,6 +80,7 @@ Status SimMember::InstallAsJoiner() {
   KEEL_ASSIGN_OR_RETURN(const auto files, OpenFiles());
   node::MemberRecord record = files->record();
   record.phase = node::MemberPhase::kMember;
+  record.cluster_id = kClusterId;
   id_ = record.member;
   return files->Save(record);
 }

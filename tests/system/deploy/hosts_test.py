@@ -86,14 +86,17 @@ def lose_the_majority(page, survivor, lost):
     wait_for("the old cluster is fenced", lambda: "is fenced" in lost[0].run(f"keelctl get k --endpoints {lost[0].endpoint} 2>&1 || true"), 120)
 
 
+def root_credentials(host):
+    return grpc.ssl_channel_credentials(*(host.run(f"cat /etc/keel/{name}.pem").encode() for name in ("ca", "root", "root")))
+
+
 def follow_page(hosts):
     a, b, c, d, e = hosts.values()
     page = Page(hosts)
     for title in ("start the cluster", "join", "use the cluster", "be the application", "make a token"):
         page.run_step(title)
     e.put("recovery.key", a.run("cat /etc/keel/recovery.key").encode())
-    credentials = grpc.ssl_channel_credentials(*(a.run(f"cat /etc/keel/{name}.pem").encode() for name in ("ca", "root", "root")))
-    with Load([a, c], writers=2, readers=1, pause_s=0.02, credentials=credentials) as load:
+    with Load([a, c], writers=2, readers=1, pause_s=0.02, credentials=root_credentials(a)) as load:
         load.wait_writes(20)
         b.lose()
         page.run_step("replace b")
@@ -113,6 +116,7 @@ def follow_page(hosts):
         host.run("systemctl is-enabled keeld; systemctl kill --signal=KILL keeld; rm -r /var/lib/keel/data")
     page.run_step("restore")
     a.run(f"keelctl cluster join 10.0.0.5 --token {page.token}")
+    load.credentials = root_credentials(e)  # Those of the lost hosts have ended with their cluster.
     load.demand_nothing_lost([e, a])
     assert "s3://backups/keel" in e.run("keelctl settings list")
     assert a.run("set -a; . checkout/keel.env; keelctl get shop/greeting") == "shop/greeting\nhello\n"

@@ -30,12 +30,15 @@ def expect_same(got, want, where):
         assert got == want, where
 
 
-def expect_contents(sample, expected):
-    expect_same(sample.describe(expected["old revision"]), expected["contents"], "contents")
+def without_release(keys):
+    """A restore ends the release that is open in each sample."""
+    rest = [pair for pair in keys if not pair[0].startswith(("__keel/releases/", "__keel/candidates/"))]
+    assert len(rest) == len(keys) - 2
+    return rest
 
 
 def expect_writes(sample, **flags):
-    """Checks that the old users, counter, table, setting and release still work, and that old and new data survive a crash."""
+    """Checks that the old users, counter, table and setting still work, and that old and new data survive a crash."""
     ann = f"ann:{PASSWORD}"
     sample.keelctl("put", "config/shop", '{"limit": 4}', user=ann)
     assert "permission denied" in sample.run("put", "stock/1", "0", user=ann).stderr
@@ -43,7 +46,6 @@ def expect_writes(sample, **flags):
     assert sample.keelctl("table", "insert", "users", '{"mail": "a"}').strip() == "3"
     assert "mail" in sample.run("table", "insert", "users", '{"mail": "c"}').stderr
     assert "key is too long" in sample.run("put", "k" * 3_000, "v").stderr
-    assert "a higher limit" in sample.keelctl("rollout", "status", "--prefix=staged/")
     sample.keelctl("put", "large/new", stdin="new" * 10_000)
     keys = sample.keys()
     sample.member.kill()
@@ -71,14 +73,15 @@ def expected(sample_path):
 
 def test_a_data_directory_opens_and_continues_its_archive(sample, expected):
     sample.start()
-    expect_contents(sample, expected)
+    expect_same(sample.describe(expected["old revision"]), expected["contents"], "contents")
+    assert "a higher limit" in sample.keelctl("rollout", "status", "--prefix=staged/")
     expect_same(sample.describe_members(), expected["membership"], "membership")
     expect_writes(sample, archives=True)
     keys = sample.keys()
     sample.await_archive()
     assert sample.member.stop() == 0
     sample.restore("restore", sample.archive)
-    assert sample.keys() == keys
+    assert sample.keys() == dict(without_release(keys.items()))
 
 
 def test_a_session_remembers_its_reply(sample, expected):
@@ -96,7 +99,9 @@ def test_a_session_remembers_its_reply(sample, expected):
 def test_a_snapshot_is_restored(sample, expected):
     sample.keelctl("snapshot", "verify", sample.snapshot, *sample.key_flags)
     sample.restore("snapshot", "restore", sample.snapshot, "--bump-revision=0", "--mark-compacted=false")
-    expect_contents(sample, expected)
+    contents = expected["contents"]
+    restored = contents | {"keys": without_release(contents["keys"]), "revision": contents["revision"] + 2}
+    expect_same(sample.describe(expected["old revision"], hashed_revision=contents["revision"]), restored, "contents")
     expect_writes(sample)
 
 
@@ -111,7 +116,7 @@ def test_an_archive_is_restored(sample, expected):
     # A restored cluster has new revisions, and so another hash. But the replay has compared its state with the sample's.
     assert point["checkedIndex"] > point["index"] - point["entries"]
     same = {name: value for name, value in contents.items() if name not in ("revision", "hash", "compacted", "old keys")}
-    expect_same(sample.describe(0), same, "contents")
+    expect_same(sample.describe(0), same | {"keys": without_release(contents["keys"])}, "contents")
     expect_writes(sample)
 
 

@@ -123,9 +123,9 @@ class Sample:
             keys[base64.b64decode(record.pop("key")).decode("latin-1")] = record
         return keys
 
-    def describe(self, old_revision):
+    def describe(self, old_revision, hashed_revision=0):
         """Returns everything that a backup holds too."""
-        hashed = self.json("endpoint", "hashkv")[0]["HashKV"]
+        hashed = self.json("endpoint", "hashkv", f"--rev={hashed_revision}")[0]["HashKV"]
         leases = {}
         for lease in self.keelctl("lease", "list").split()[3:]:
             found = self.json("lease", "timetolive", lease, "--keys")

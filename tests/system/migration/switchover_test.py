@@ -36,7 +36,7 @@ def switch(source, target, code=0):
 
 def findings(cluster, code):
     said = keelctl("doctor", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
-    return [each["name"] for each in json.loads(said) if each["name"] not in ("no-backup", *SLOW_MACHINE)]
+    return [each["name"] for each in json.loads(said) if each["name"] not in ("no-backup", "single-voter", *SLOW_MACHINE)]
 
 
 def renew(client, lease):

@@ -50,6 +50,9 @@
   X(kLeadsWithoutProgress61, "a leader whose entries reach no majority stays leader")            \
   X(kEchoesOldRound70, "the reply to a heartbeat of an old term repeats its round number")       \
   X(kDegradedDiskLeads73, "a leader compares its disk only with its own earlier writes")         \
+  X(kDamagedMemberVotes, "a member that has lost entries still votes")                           \
+  X(kRepairEndsEarly, "a damaged member counts as repaired as soon as it hears a leader")        \
+  X(kRebuildGoesBack, "a damaged state is replaced by a snapshot that is older")                 \
   X(kSkipsAcknowledgement68, "no empty append is acknowledged, even if the leader waits for it")
 
 // The bugs of the replicated state, in kv/.

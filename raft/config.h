@@ -137,6 +137,8 @@ class Config {
   friend bool operator==(const Config&, const Config&) = default;
 
  private:
+  friend class Inspector;
+
   [[nodiscard]] Member* FindMutable(NodeId id);
   [[nodiscard]] ConfigRefusal ApplyOne(const ConfigOp& op,
                                        const std::function<bool(NodeId)>& caught_up);

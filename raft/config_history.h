@@ -35,6 +35,8 @@ class ConfigHistory {
   void CompactTo(Index index);
 
  private:
+  friend class Inspector;
+
   struct Step {
     Index index;
     std::shared_ptr<const Config> config;

@@ -47,6 +47,8 @@ class Durability {
   }
 
  private:
+  friend class Inspector;
+
   struct InFlight {
     PersistId id;
     Instant issued_at;

@@ -231,7 +231,8 @@ void Raft::OnVoteRequest(const Message& message, const VoteRequest& request) {
 // Returns the reason to refuse the vote, or an empty text to grant it.
 std::string_view Raft::CheckVoteRequest(const Message& message, const VoteRequest& request) const {
   if (IsRemovedForGood(message.from)) return "it was removed from the cluster";
-  if (health() != Health::kWhole) return "this member has lost data";
+  const bool ignores_damage = KEEL_MUTANT(kDamagedMemberVotes) && damaged_;
+  if (health() != Health::kWhole && !ignores_damage) return "this member has lost data";
   if (request.for_term < term()) return "the term has passed";
   if (request.pre && request.for_term == term()) return "the term has already begun";
   if (!request.forced && IsSticky(message.from) && !KEEL_MUTANT(kRemovedDisrupts21)) {

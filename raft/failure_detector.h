@@ -50,6 +50,8 @@ class FailureDetector {
   [[nodiscard]] DurationMs PatienceMs() const { return now_ < patient_until_ ? patience_ms_ : 0; }
 
  private:
+  friend class Inspector;
+
   struct Leader {
     NodeId id;
     Term term;

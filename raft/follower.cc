@@ -128,6 +128,7 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
     trace_("finds that its log has lost entries");
     out_->notices.push_back({NoticeKind::kDamaged, id()});
   }
+  if (KEEL_MUTANT(kRepairEndsEarly)) damaged_ = false;
   if (damaged_ && heartbeat.healed_boot == options_.boot) {
     heal_from_ = heartbeat.healed_from;
     MaybeHeal();
@@ -157,7 +158,8 @@ void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& inst
   }
   const bool is_saved = last.index < unsaved_from_;
   // The new state must not be older than the one that clients may have seen.
-  if (!IsStateIntact() && is_saved && last.index >= delivered_ && log_.Matches(last)) {
+  const bool is_recent = last.index >= delivered_ || KEEL_MUTANT(kRebuildGoesBack);
+  if (!IsStateIntact() && is_saved && is_recent && log_.Matches(last)) {
     // The log is intact and has been acknowledged, so only the entries that the snapshot covers are
     // dropped.
     log_.CompactTo(last.index);

@@ -62,6 +62,8 @@ class Log {
   [[nodiscard]] size_t term_run_count() const { return runs_.size(); }
 
  private:
+  friend class Inspector;
+
   struct TermRun {
     Index first;
     Term term;

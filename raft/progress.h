@@ -25,6 +25,8 @@ class Inflight {
   [[nodiscard]] size_t bytes() const { return bytes_; }
 
  private:
+  friend class Inspector;
+
   struct Sent {
     Index last;
     size_t bytes = 0;
@@ -48,6 +50,8 @@ class ReplyTimer {
   [[nodiscard]] bool is_running() const { return is_running_; }
 
  private:
+  friend class Inspector;
+
   bool is_running_ = false;
   Instant due_;
   DurationMs wait_ms_ = 0;
@@ -128,6 +132,8 @@ class Liveness {
   [[nodiscard]] uint64_t round_acked() const { return round_acked_; }
 
  private:
+  friend class Inspector;
+
   bool is_active_ = false;
   bool was_active_ = false;   // the peer replied between the last two quorum checks
   Instant heard_at_;          // the time of its last heartbeat reply
@@ -167,6 +173,8 @@ class Repair {
   [[nodiscard]] Health health() const { return health_; }
 
  private:
+  friend class Inspector;
+
   BootId boot_;
   Health health_ = Health::kWhole;
   Index acknowledged_before_;     // acknowledged by an earlier boot, but not yet by this one

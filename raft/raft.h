@@ -85,6 +85,8 @@ class Raft {
   [[nodiscard]] SnapshotMeta MetaAt(Index index) const;
 
  private:
+  friend class Inspector;  // tests/support/raft/inspector.cc compares the states of cores
+
   // ---- raft.cc: events, terms, durability ----
   void Handle(const Event& event);
   void OnTick();

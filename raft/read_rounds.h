@@ -37,6 +37,8 @@ class ReadRounds {
   [[nodiscard]] bool HasRoundInFlight() const { return !in_flight_.empty(); }
 
  private:
+  friend class Inspector;
+
   struct Round {
     uint64_t number = 0;
     std::vector<PendingReads> reads;

@@ -9,6 +9,7 @@ lint       |  1 | the format, the house rules, and the workflow for GitHub Actio
 system     | 35 | real members with etcd's clients, the libraries, faults, attacks, the shop and the docs
 asan       | 10 | real members under the address and undefined-behaviour sanitizers
 mutants    | 13 | the tests find every known bug that is put back in
+search     | 10 | every state of small clusters of Raft cores keeps the rules of safety
 tsan       | 10 | real members under the thread sanitizer
 slow       | 15 | the larger cases of the system tests, and backups in a real S3 server
 release    | 25 | every file of ./run release installs and runs, and so does the Dockerfile
@@ -177,7 +178,7 @@ check_mutex_annotations() {
 # Beside the hunts, whole nodes are simulated until every fault has met every phase. The longest
 # programs come first.
 stage_mutants() {
-  local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive}-mutants)
+  local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive,search}-mutants)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/sim/scenarios/mutants.txt")
   side_by_side "$(($(jobs) + 1))" "${commands[@]/#/timeout --foreground --verbose 45m build/bin/}" | add_up_mutants
@@ -193,6 +194,11 @@ add_up_mutants() {
     fi
   done
   say "mutants: killed=${killed} survived=${survived}"
+}
+
+stage_search() {
+  build release keel-search
+  build/bin/keel-search
 }
 
 stage_slow() {

@@ -42,7 +42,7 @@ jobs:
       - if: github.event_name != 'schedule'
         run: .ci/run
       - if: github.event_name == 'schedule'
-        run: ./run test --stage asan --stage mutants --stage tsan
+        run: ./run test --stage asan --stage mutants --stage search --stage tsan
       - if: failure() || cancelled()
         uses: actions/upload-artifact@v4
         with:

@@ -1,3 +1,3 @@
-foreach(folder node raft crash scenarios)
+foreach(folder node raft crash scenarios search)
   add_subdirectory(${folder})
 endforeach()

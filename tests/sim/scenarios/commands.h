@@ -29,4 +29,8 @@ void Expect(ScenarioContext& stage, Words& words);
 // Returns one line about the state of a member, for `show`.
 [[nodiscard]] std::string Describe(const Node& node);
 
+[[nodiscard]] Timer TakeTimer(Words& words);
+// Reads a change of the members, such as "add-voter 4 and remove 3".
+[[nodiscard]] std::vector<ConfigOp> TakeChange(Words& words);
+
 }  // namespace keel::raft

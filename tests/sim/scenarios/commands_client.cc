@@ -64,10 +64,7 @@ void TakeOps(Words& words, std::vector<ConfigOp>* ops) {
 // `change 1 add-voter 4 and remove 3`
 void ChangeMembers(ScenarioContext& stage, Words& words) {
   const Node* node = stage.TakeUpNode(words);
-  std::vector<ConfigOp> ops;
-  do {
-    TakeOps(words, &ops);
-  } while (words.ok() && words.TakeIf("and"));
+  std::vector<ConfigOp> ops = TakeChange(words);
   if (words.ok()) stage.cluster().Change(node->id(), std::move(ops));
 }
 
@@ -84,6 +81,14 @@ constexpr Command kClientCommands[] = {
 };
 
 }  // namespace
+
+std::vector<ConfigOp> TakeChange(Words& words) {
+  std::vector<ConfigOp> ops;
+  do {
+    TakeOps(words, &ops);
+  } while (words.ok() && words.TakeIf("and"));
+  return ops;
+}
 
 std::span<const Command> ClientCommands() { return kClientCommands; }
 

@@ -25,9 +25,7 @@ void Crash(ScenarioContext& stage, Words& words) {
   }
 }
 
-// `restart 1 2 [damaged from I
-// wiped
-// state-lost]`
+// `restart 1 2 [damaged from I | wiped | state-lost]`
 void Restart(ScenarioContext& stage, Words& words) {
   const std::vector<NodeId> ids = words.TakeNodes();
   DiskCondition fate = DiskCondition::kIntact;

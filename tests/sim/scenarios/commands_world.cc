@@ -28,6 +28,12 @@ void TickMember(ScenarioContext& stage, Words& words) {
   }
 }
 
+void Expire(ScenarioContext& stage, Words& words) {
+  Node* node = stage.TakeUpNode(words);
+  const Timer timer = TakeTimer(words);
+  if (words.ok()) node->Expire(timer);
+}
+
 void Campaign(ScenarioContext& stage, Words& words) {
   if (const Node* node = stage.TakeUpNode(words)) stage.cluster().Campaign(node->id());
 }
@@ -86,8 +92,7 @@ void CutOne(ScenarioContext& stage, Words& words) {
   if (words.ok()) stage.cluster().wire().Cut(link);
 }
 
-// `cut 1
-// 2 3` or `cut 1>2`
+// `cut 1 | 2 3` or `cut 1>2`
 void Cut(ScenarioContext& stage, Words& words) {
   if (words.Peek().find('>') != std::string::npos) {
     while (!words.AtEnd() && words.ok()) CutOne(stage, words);
@@ -124,6 +129,17 @@ void Deliver(ScenarioContext& stage, Words& words) {
     stage.cluster().AddTraceLine(ToString(*message));
     stage.cluster().Inject(*message);
   }
+}
+
+void Replay(ScenarioContext& stage, Words& words) {
+  const Link link = words.TakeLink();
+  const size_t number = words.TakeNumber("the number of a message");
+  if (!words.ok()) return;
+  const std::vector<Message>& sent = stage.cluster().wire().SentOn(link);
+  if (number == 0 || number > sent.size()) return words.Fail("the link has had no such message");
+  const Message message = sent[number - 1];
+  stage.cluster().AddTraceLine(ToString(message));
+  stage.cluster().Inject(message);
 }
 
 void Copy(ScenarioContext& stage, Words& words) {
@@ -192,6 +208,8 @@ constexpr Command kWorldCommands[] = {
      Advance},
     {"jump", "MS", "moves the clock without running timers", true, Jump},
     {"tick", "1 2", "runs the timers of members", true, TickMember},
+    {"expire", "1 election | heartbeat | quorum", "runs this timer now, and moves no clock", true,
+     Expire},
     {"campaign", "1", "lets all followers suspect their leader, and this one campaign", true,
      Campaign},
     {"elect", "1", "lets it campaign and does all work; it must become leader", true, Elect},
@@ -204,6 +222,7 @@ constexpr Command kWorldCommands[] = {
     {"heal", "", "restores all cut links", true, Heal},
     {"deliver", "1>2 [N | all | newest]", "delivers messages, even if the link is held", true,
      Deliver},
+    {"replay", "1>2 N", "delivers a copy of the Nth message ever sent on this link", true, Replay},
     {"copy", "1>2 [newest] as NAME", "saves a copy of a message on this link", true, Copy},
     {"inject", "NAME", "delivers a saved message again", true, Inject},
     {"message", "2>3 append, term 2, after 1:1, commit 3",
@@ -213,6 +232,13 @@ constexpr Command kWorldCommands[] = {
 };
 
 }  // namespace
+
+Timer TakeTimer(Words& words) {
+  if (words.TakeIf("heartbeat")) return Timer::kHeartbeat;
+  if (words.TakeIf("quorum")) return Timer::kQuorum;
+  if (!words.TakeIf("election")) words.Fail("the timer is missing, as in `expire 1 election`");
+  return Timer::kElection;
+}
 
 std::span<const Command> TimeAndWireCommands() { return kWorldCommands; }
 

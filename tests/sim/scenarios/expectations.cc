@@ -132,7 +132,7 @@ const std::vector<MemberExpectation>& MemberExpectations() {
       {"follows", [](const Node& n, Words& w) { SameNumber(w, n.core().leader().value()); }},
       {"voted", [](const Node& n, Words& w) { SameNumber(w, n.core().vote().candidate.value()); }},
       {"dropped", [](const Node& n, Words& w) { SameNumber(w, n.core().dropped_message_count()); }},
-      {"writes-waiting", [](const Node& n, Words& w) { SameNumber(w, n.disk().waiting_count()); }},
+      {"writes-waiting", [](const Node& n, Words& w) { SameNumber(w, n.disk().waiting().size()); }},
       {"health", ExpectHealth},
       {"peer", ExpectPeer},
       {"took", ExpectTook},

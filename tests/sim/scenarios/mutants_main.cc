@@ -8,9 +8,6 @@
 // A scenario detects a mutant if an expectation fails or an invariant is broken; a different trace
 // is not enough. Each scenario runs in a child process, because a core that finds a broken
 // invariant stops its process. The exit code is 0 if every mutant was detected.
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <cstdio>
 #include <cstdlib>
 #include <optional>
@@ -47,26 +44,8 @@ std::optional<Mutant> FindMutant(std::string_view name) {
 
 // Returns why the scenario fails with this mutant, or "" if it passes.
 std::string Noticed(const std::string& path, Mutant mutant) {
-  int channel[2];
-  if (pipe(channel) != 0) return "";
-  const pid_t child = fork();
-  if (child == 0) {
-    mutants::active = mutant;
-    close(STDERR_FILENO);
-    const ScenarioResult result = RunScenario(ReadText(path));
-    const std::string why = result.IsSound() ? "" : result.findings.front();
-    _exit(write(channel[1], why.data(), why.size()) < 0 ? 2 : 0);
-  }
-  close(channel[1]);
-  std::string why;
-  char buffer[512];
-  for (ssize_t size; (size = read(channel[0], buffer, sizeof buffer)) > 0;) {
-    why.append(buffer, static_cast<size_t>(size));
-  }
-  close(channel[0]);
-  int status = 0;
-  waitpid(child, &status, 0);
-  return WIFSIGNALED(status) ? "a CHECK of the core failed" : why;
+  mutants::active = mutant;
+  return FirstFinding(ReadText(path));
 }
 
 // Returns true if the scenario passes without the mutant and fails with it.

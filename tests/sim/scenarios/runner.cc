@@ -1,8 +1,15 @@
 #include "tests/sim/scenarios/runner.h"
 
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdio>
 #include <fstream>
 #include <sstream>
 
+#include "base/check.h"
 #include "tests/sim/scenarios/scenario_context.h"
 
 namespace keel::raft {
@@ -55,6 +62,41 @@ ScenarioResult RunScenario(std::string_view text) {
   }
   result.rewritten = script.Render();
   return result;
+}
+
+ChildResult RunInChild(const std::function<void()>& body) {
+  int channel[2];
+  KEEL_CHECK(pipe(channel) == 0) << "cannot make a pipe";
+  std::fflush(stdout);
+  const pid_t child = fork();
+  KEEL_CHECK(child >= 0) << "cannot start a process";
+  if (child == 0) {
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    dup2(channel[1], STDOUT_FILENO);
+    close(STDERR_FILENO);
+    body();
+    std::fflush(stdout);
+    _exit(0);
+  }
+  close(channel[1]);
+  ChildResult result;
+  char buffer[512];
+  for (ssize_t size; (size = read(channel[0], buffer, sizeof buffer)) > 0;) {
+    result.output.append(buffer, static_cast<size_t>(size));
+  }
+  close(channel[0]);
+  int status = 0;
+  waitpid(child, &status, 0);
+  result.has_crashed = WIFSIGNALED(status);
+  return result;
+}
+
+std::string FirstFinding(std::string_view text) {
+  const ChildResult child = RunInChild([&] {
+    const ScenarioResult result = RunScenario(text);
+    if (!result.IsSound()) std::fputs(result.findings.front().c_str(), stdout);
+  });
+  return child.has_crashed ? "a CHECK of the core failed" : child.output;
 }
 
 std::string ReadText(const std::string& path) {

@@ -6,6 +6,7 @@
 // new trace. One thread.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,6 +26,17 @@ struct ScenarioResult {
 };
 
 [[nodiscard]] ScenarioResult RunScenario(std::string_view text);
+
+struct ChildResult {
+  std::string output;  // its stdout
+  bool has_crashed = false;
+};
+// Runs `body` in a child process without stderr, because a core that fails a CHECK stops its
+// process.
+[[nodiscard]] ChildResult RunInChild(const std::function<void()>& body);
+
+// Returns the first finding of the scenario, or "" if it has none. It runs in a child process.
+[[nodiscard]] std::string FirstFinding(std::string_view text);
 
 // Returns "" if the file cannot be read.
 [[nodiscard]] std::string ReadText(const std::string& path);

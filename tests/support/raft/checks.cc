@@ -175,6 +175,12 @@ void Checks::OfSnapshot(const Node& node, const SnapshotMeta& meta) {
   }
 }
 
+void Checks::BeforeInstall(const Node& node, const SnapshotMeta& meta) {
+  if (meta.last.index >= node.state.applied()) return;
+  Report(Text(NameOf(node.id()), " replaces its state at index ", node.state.applied().value(),
+              " by an older one"));
+}
+
 void Checks::OfRead(NodeId requested_at, Index must_see, Index answered) {
   if (answered >= must_see) return;
   Report(Text("stale read on ", NameOf(requested_at), ": it saw index ", answered.value(),

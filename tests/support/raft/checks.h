@@ -28,6 +28,8 @@ class Checks {
   // Checks that the core describes a snapshot by the position and config that the state machine has
   // applied.
   void OfSnapshot(const Node& node, const SnapshotMeta& meta);
+  // Called before a snapshot replaces the state of `node`.
+  void BeforeInstall(const Node& node, const SnapshotMeta& meta);
   void OfRead(NodeId requested_at, Index must_see, Index answered);
   // Called when a member starts; forgets the commit index that its earlier start had reached.
   void AfterStart(const Node& node);

@@ -55,7 +55,7 @@ class Disk {
   // ---- writing ----
   void Queue(Persist persist) { waiting_.push_back(std::move(persist)); }
   [[nodiscard]] bool HasWaiting() const { return !waiting_.empty(); }
-  [[nodiscard]] size_t waiting_count() const { return waiting_.size(); }
+  [[nodiscard]] const std::deque<Persist>& waiting() const { return waiting_; }
   // Makes the oldest waiting write durable. Requires HasWaiting().
   Persist CompleteNext();
   // Drops the entries that `base` covers. Does nothing if the log already starts later.

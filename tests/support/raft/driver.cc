@@ -86,6 +86,12 @@ void Driver::HandleOutput() {
   }
 }
 
+void Driver::Expire(Timer timer) {
+  if (!MakeDue(*core_, timer)) return;
+  if (timer == Timer::kQuorum) checker_->OnSilence(id_);
+  Feed(Tick{});
+}
+
 void Driver::SendChecked(Message message) {
   checker_->OnSend(message);
   Send(std::move(message));

@@ -15,6 +15,7 @@
 
 #include "raft/raft.h"
 #include "tests/support/raft/disk.h"
+#include "tests/support/raft/inspector.h"
 #include "tests/support/raft/invariants.h"
 
 namespace keel::raft {
@@ -61,6 +62,8 @@ class Driver {
   // HandleOutput moves its contents, and afterwards passes on the results for clients.
   const Output& StepCore();
   void HandleOutput();
+  // Lets a timer expire before its time. Does nothing if the core has no such timer in its role.
+  void Expire(Timer timer);
 
   // ---- work that the core has requested ----
   // Completes the oldest waiting write. Requires disk().HasWaiting().

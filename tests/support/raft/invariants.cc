@@ -140,6 +140,10 @@ void ClusterChecker::OnStop(NodeId id) {
   node.peers.clear();
 }
 
+void ClusterChecker::OnSilence(NodeId id) {
+  for (Shadow& peer : Find(id).peers) peer.is_heard = false;
+}
+
 void ClusterChecker::OnInput(const Raft& core, const Input& input) {
   Node& node = Find(core.id());
   node.now = std::max(node.now, input.now);
@@ -187,6 +191,7 @@ void ClusterChecker::OnStep(const Raft& core, const Output& out) {
   CheckFitness(core, out);
   CheckStickiness(node, core, out);
   FollowCampaign(node, core, out);
+  if (core.role() != Role::kLeader) node.peers.clear();
   node.role = core.role();
   node.vote = core.vote();
   node.unapplied_bytes = core.unapplied_bytes();

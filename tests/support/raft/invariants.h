@@ -48,6 +48,8 @@ class ClusterChecker {
   // ---- events of a member's core ----
   void OnStart(const Raft& core);
   void OnStop(NodeId node);
+  // The test pretends that no peer has replied to this leader for an election timeout.
+  void OnSilence(NodeId node);
   // Called when the driver creates the input: after the previous step, and before the step that
   // handles the input.
   void OnInput(const Raft& core, const Input& input);

@@ -43,10 +43,7 @@ void ClusterChecker::CheckVote(const Node& node, const Raft& core) {
 void ClusterChecker::CheckRole(Node& node, const Raft& core) {
   const bool same_term = core.term() == node.vote.term;
   const Role role = core.role();
-  if (node.role == Role::kLeader && role != Role::kLeader) {
-    if (same_term) CheckResigned(node, core);
-    node.peers.clear();
-  }
+  if (node.role == Role::kLeader && role != Role::kLeader && same_term) CheckResigned(node, core);
   if (role == Role::kCandidate && (node.role != Role::kCandidate || !same_term)) {
     CheckBecameCandidate(node, core);
   }

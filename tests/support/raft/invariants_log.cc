@@ -116,7 +116,9 @@ void ClusterChecker::CheckCommit(Node& node, const Raft& core) {
                   EntryAt(commit) + " is committed, but is not in its log");
   }
   if (commit > node.commit) {
-    if (core.role() == Role::kLeader) CheckLeaderCommit(node, core);
+    // A leader that commits its own removal steps down in the same step.
+    const bool has_led = node.role == Role::kLeader && core.term() == node.vote.term;
+    if (core.role() == Role::kLeader || has_led) CheckLeaderCommit(node, core);
     // If the entry at `known` agrees, all entries before it agree. Entries beyond it are committed
     // for the first time, so the checker records them.
     const Index known = std::min(commit, committed_.last());

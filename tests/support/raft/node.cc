@@ -62,6 +62,7 @@ void Node::KeepSnapshot(const SnapshotMeta& meta) {
 }
 
 void Node::InstallSnapshot(const SnapshotMeta& meta) {
+  cluster_->checks_.BeforeInstall(*this, meta);
   state = cluster_->snapshots_[meta.last.index];
 }
 

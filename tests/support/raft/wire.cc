@@ -7,16 +7,19 @@ namespace keel::raft {
 
 void Wire::Send(Message message) {
   const Link link = LinkOf(message);
-  if (const auto* append = std::get_if<AppendRequest>(&message.body)) {
-    for (const Entry& entry : append->entries) entry_bytes_[link] += entry.payload.size();
-  }
+  sent_[link].push_back(message);
   const bool is_lost = cut_.contains(link) || (bulk_cut_.contains(link) && !IsUrgent(message));
   if (!is_lost) messages_.push_back(std::move(message));
 }
 
-size_t Wire::entry_bytes(Link link) const {
-  const auto found = entry_bytes_.find(link);
-  return found == entry_bytes_.end() ? 0 : found->second;
+size_t Wire::entry_bytes(Link link) {
+  size_t bytes = 0;
+  for (const Message& message : SentOn(link)) {
+    const auto* append = std::get_if<AppendRequest>(&message.body);
+    if (append == nullptr) continue;
+    for (const Entry& entry : append->entries) bytes += entry.payload.size();
+  }
+  return bytes;
 }
 
 void Wire::Cut(Link link) {

@@ -31,6 +31,7 @@ class Wire {
   void Hold(Link link) { held_.insert(link); }
   void Release(Link link) { held_.erase(link); }
   void Cut(Link link);
+  [[nodiscard]] const std::set<Link>& cut_links() const { return cut_; }
   void Reconnect(Link link) { cut_.erase(link); }
   // Simulates a broken bulk connection: the link loses appends and snapshots, but delivers
   // heartbeats and votes.
@@ -49,8 +50,10 @@ class Wire {
   // Drops every message to this member, as when its process crashes. Messages from it stay.
   void DropAllTo(NodeId to);
 
+  // Returns all messages that were sent over this link, lost and delivered ones included.
+  [[nodiscard]] const std::vector<Message>& SentOn(Link link) { return sent_[link]; }
   // The total payload size of all entries that were sent over this link, lost ones included.
-  [[nodiscard]] size_t entry_bytes(Link link) const;
+  [[nodiscard]] size_t entry_bytes(Link link);
   [[nodiscard]] size_t CountOn(Link link) const;
   [[nodiscard]] const std::list<Message>& messages() const { return messages_; }
 
@@ -61,7 +64,7 @@ class Wire {
   std::set<Link> held_;
   std::set<Link> cut_;
   std::set<Link> bulk_cut_;
-  std::map<Link, size_t> entry_bytes_;
+  std::map<Link, std::vector<Message>> sent_;
 };
 
 }  // namespace keel::raft

@@ -26,7 +26,7 @@ TEST(Replication, BatchNeedsOneMessageAndOneWrite) {
   auto cluster = ClusterWithLeader();
   cluster->Propose(1_node, std::vector<std::string>(100, "x"));
   EXPECT_EQ(cluster->wire().CountOn({1_node, 2_node}), 1u);
-  EXPECT_EQ(cluster->node(1_node).disk().waiting_count(), 1u);
+  EXPECT_EQ(cluster->node(1_node).disk().waiting().size(), 1u);
   cluster->Settle();
   EXPECT_EQ(cluster->core(1_node).commit(), 101_index);
 }
@@ -95,7 +95,7 @@ TEST(Replication, FollowerMayHaveSeveralWritesInFlight) {
     cluster->Settle();
   }
   Node& follower = cluster->node(2_node);
-  ASSERT_EQ(follower.disk().waiting_count(), 5u);
+  ASSERT_EQ(follower.disk().waiting().size(), 5u);
   EXPECT_EQ(cluster->core(1_node).commit(), 1_index);
   cluster->CompletePersist(2_node);
   cluster->CompletePersist(2_node);

@@ -63,10 +63,11 @@ def test_the_tour_has_five_steps_and_ends_at_a_prompt(place):
         terminal.type(b"get shop/prices/teapot\n", after="keel> ", times=2)
         terminal.type(b"exit\n", after="keel> ", times=3)
         assert terminal.end() == 0, terminal.shown
-    for part in ("shop/stock/tea\n11\n", "The watch prints:\nPUT\nshop/orders/1003", "has taken over", "    - 0.24\n    + 24.00\n",
+    for part in ("The watch prints:\nPUT\nshop/orders/00000000000000000003", "has taken over", "    - 0.24\n    + 24.00\n",
                  "Restored 2 keys", "Start n1 with its usual flags", "shop/prices/teapot\n24.00\n"):
         assert part in terminal.shown
-    assert "shop/orders/1003" in terminal.shown.split("starts all three")[1]
+    assert re.search(r"^3 .*tea.*paid", terminal.shown.split("Step 2")[0], re.MULTILINE), terminal.shown
+    assert re.search(r"^3 .*tea.*shipped", terminal.shown.split("starts all three")[1], re.MULTILINE), terminal.shown
     assert "Error" not in terminal.shown, terminal.shown
     assert place.is_clean(), "nothing is left"
 
@@ -74,14 +75,14 @@ def test_the_tour_has_five_steps_and_ends_at_a_prompt(place):
 def test_a_user_can_leave_the_tour_and_the_sandbox_may_be_in_the_path(place):
     program = shutil.copy(KEELCTL, place.directory)
     def demo(path):
-        return subprocess.run(place.client_command(f"PATH={path}", program, "demo"), input="\ne\nget shop/stock/tea\n",
+        return subprocess.run(place.client_command(f"PATH={path}", program, "demo"), input="\ne\ntable get shop/orders 3\n",
                               env=ENVIRONMENT, text=True, capture_output=True, timeout=200, check=False)
     missing = demo("/none")
     assert (missing.returncode, missing.stdout) == (1, "")
     assert "install the package keel-sandbox" in missing.stderr
     found = demo(f"/none:{place.keeld.parent}")
     assert found.returncode == 0, found.stderr
-    assert "shop/stock/tea\n11\n" in found.stdout.split("The cluster is yours")[1]
+    assert "paid" in found.stdout.split("The cluster is yours")[1]
     assert "Step 2" not in found.stdout and place.is_clean(), found.stdout
 
 

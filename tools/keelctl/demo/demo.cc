@@ -23,6 +23,7 @@
 #include "keel/archive.h"
 #include "keel/cluster.h"
 #include "keel/kv.h"
+#include "keel/queue.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/cli/command.h"
@@ -37,8 +38,6 @@ constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
     {"config/shop/checkout", "currency: EUR\nshipping: 4.90\nfree_shipping_from: 40\n"},
     {"config/shop/features/gift-cards", "off"},
     {"config/shop/features/reviews", "on"},
-    {"shop/orders/1001", R"({"customer":"c-17","item":"coffee","count":2})"},
-    {"shop/orders/1002", R"({"customer":"c-42","item":"teapot","count":1})"},
     {"shop/prices/coffee", "8.90"},
     {"shop/prices/tea", "4.50"},
     {"shop/prices/teapot", "24.00"},
@@ -46,6 +45,15 @@ constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
     {"shop/stock/tea", "12"},
     {"shop/stock/teapot", "3"},
 };
+
+struct DemoOrder {
+  std::string user, item, status;
+};
+KEEL_JSON(DemoOrder, user, item, status)
+struct DemoShipment {
+  int64_t order = 0;
+};
+KEEL_JSON(DemoShipment, order)
 
 // Polls until `is_done` returns true or an error.
 Status WaitInDemo(const std::string& what, const std::function<Result<bool>()>& is_done) {
@@ -148,8 +156,8 @@ class Tour {
   enum class Choice : uint8_t { kContinue, kExplore, kQuit };
 
   Choice Ask(const std::string& next);
-  Status Write();
-  Status Watch();
+  Status PlaceOrder();
+  Status ShipOrder();
   Status KillLeader();
   Status Undo();
   Status Restore();
@@ -170,6 +178,8 @@ class Tour {
   DemoCluster& cluster_;
   Environment environment_;
   std::string console_;
+  const Table<DemoOrder> orders_{"shop/orders", {IndexOn(&DemoOrder::user)}};
+  const Queue<DemoShipment> shipping_{"shop/shipping"};
 };
 
 Status Tour::Run(const std::vector<std::string>& lines) {
@@ -184,11 +194,13 @@ Status Tour::Run(const std::vector<std::string>& lines) {
 }
 
 Status Tour::Welcome() {
-  keel::Txn txn;
-  for (const auto& [key, value] : kShopKeys) {
-    txn.Then(keel::PutRequest(std::string(key), std::string(value)));
-  }
-  KEEL_RETURN_IF_ERROR(cluster_.client().Commit(std::move(txn)).status());
+  KEEL_RETURN_IF_ERROR(orders_.Create(cluster_.client()));
+  KEEL_RETURN_IF_ERROR(shipping_.Create(cluster_.client()));
+  KEEL_RETURN_IF_ERROR(Transact(cluster_.client(), [this](Transaction& txn) {
+    for (const auto& [key, value] : kShopKeys) txn.Put(std::string(key), std::string(value));
+    orders_.Insert(txn, {"ann", "coffee", "shipped"});
+    orders_.Insert(txn, {"bob", "teapot", "shipped"});
+  }));
   // The tour kills the leader, so the console is that of a follower.
   KEEL_ASSIGN_OR_RETURN(const std::string leader, cluster_.Run("leader"));
   console_ = "http://" + cluster_.endpoints()[leader == "n1" ? 1 : 0] + "/console";
@@ -199,13 +211,16 @@ Status Tour::Welcome() {
   return {};
 }
 
-Status Tour::Write() {
-  Say("A customer buys tea. Two of the three members have each write on disk before it succeeds.");
-  return Run({"get --prefix shop/stock/", "put shop/stock/tea 11", "get shop/stock/tea"});
+Status Tour::PlaceOrder() {
+  Say("Ann buys tea. Her order becomes a row of a table, and a task in the warehouse's queue.\n"
+      "Two of the three members have each write on disk before it succeeds.");
+  return Run({R"(table insert shop/orders '{"user":"ann","item":"tea","status":"paid"}')",
+              R"(queue enqueue shop/shipping '{"order":3}')", "table query shop/orders user=ann",
+              "queue list"});
 }
 
-Status Tour::Watch() {
-  Say("The warehouse watches the orders, and hears of each new one at once.");
+Status Tour::ShipOrder() {
+  Say("The shop watches its orders, and hears of each change at once.");
   KEEL_ASSIGN_OR_RETURN(const keel::Header header, ReadHeader());
   const std::string line =
       "watch --prefix shop/orders/ --rev " + std::to_string(header.revision.value() + 1);
@@ -217,16 +232,22 @@ Status Tour::Watch() {
                     .environment = {"KEELCTL_ENDPOINTS=" + environment_["KEELCTL_ENDPOINTS"]},
                     .log_path = output,
                     .is_isolated = true}));
-  const std::string order = R"({"customer":"c-17","item":"tea","count":1})";
-  KEEL_RETURN_IF_ERROR(Run({"put shop/orders/1003 '" + order + "'"}));
+  Say("A worker claims the task. One transaction ships the order and finishes the task,\n"
+      "so the order ships exactly once, even if the worker crashes.");
+  const auto start_worker = [this] {
+    const interrupt::BlockedSignals blocked;
+    return shipping_.Work(cluster_.client(), [this](const auto& task, Transaction& txn) {
+      orders_.Update(txn, task.body.order, Set(&DemoOrder::status, "shipped"));
+    });
+  };
+  const QueueWorker worker = start_worker();
   std::string events;
-  const Status seen = WaitInDemo("the watch", [&]() -> Result<bool> {
+  KEEL_RETURN_IF_ERROR(WaitInDemo("the watch", [&]() -> Result<bool> {
     KEEL_ASSIGN_OR_RETURN(events, ReadFile(output));
-    return events.ends_with(order + "\n");
-  });
-  if (seen.ok())
-    Say("The watch prints:\n" + terminal_.Paint(Colour::kGreen, std::string(Trim(events))));
-  return seen;
+    return events.ends_with("}\n");
+  }));
+  Say("The watch prints:\n" + terminal_.Paint(Colour::kGreen, std::string(Trim(events))));
+  return Run({"queue list"});
 }
 
 Status Tour::KillLeader() {
@@ -288,7 +309,7 @@ Status Tour::Restore() {
     return interrupt::StopRequested() ? Cancelled("interrupted") : Aborted("the restore failed");
   Say("The tour starts all three members.");
   KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
-  KEEL_RETURN_IF_ERROR(Run({"get --prefix shop/orders/"}));
+  KEEL_RETURN_IF_ERROR(Run({"table query shop/orders"}));
   Say("Every order is back. That is the end of the tour.");
   return {};
 }
@@ -311,8 +332,8 @@ Tour::Choice Tour::Ask(const std::string& next) {
 }
 
 Result<bool> Tour::Guide() {
-  constexpr Step kSteps[] = {{"write", &Tour::Write},
-                             {"watch", &Tour::Watch},
+  constexpr Step kSteps[] = {{"place an order", &Tour::PlaceOrder},
+                             {"ship it", &Tour::ShipOrder},
                              {"kill the leader", &Tour::KillLeader},
                              {"undo", &Tour::Undo},
                              {"restore", &Tour::Restore}};
@@ -332,7 +353,7 @@ Status Tour::Explore() {
   KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
   Say("The cluster is yours. Open " + console_ +
       ", or type commands of keelctl:\n"
-      "`tree`, `history shop/`, `get config/shop/checkout`, `help`. `exit` ends the demo.");
+      "`tree`, `history shop/`, `table query shop/orders`, `help`. `exit` ends the demo.");
   // At a terminal, Ctrl-C ends only the command or the line.
   const bool is_typed = isatty(STDIN_FILENO) == 1;
   while (!interrupt::StopRequested()) {
@@ -371,8 +392,10 @@ constexpr Flag kDemoFlags[] = {
     {"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go to the prompt"}};
 constexpr std::string_view kDemoDetails =
     "Starts three members on free ports of this machine, with the data of a small shop. The tour\n"
-    "writes, watches, kills the leader, undoes a mistake and restores from the archive. All data\n"
-    "is deleted at the end. The demo needs keeld and keel-sandbox beside keelctl or in PATH.\n";
+    "takes an order through a table and a queue, kills the leader, undoes a mistake and restores "
+    "a\n"
+    "backup. It then deletes all data. It needs keeld and keel-sandbox beside keelctl or in "
+    "PATH.\n";
 
 const Registration kDemoCommand(heading::kStart, 10,
                                 {{"demo", "[options]",

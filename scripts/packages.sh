@@ -1,5 +1,5 @@
 # Lists the Debian packages that each kind of work needs, and installs them. docs/reference/dependencies.md
-# has the reason for each package. Sourced by ./run.
+# has the reasons for those of the build. Sourced by ./run.
 #
 # A|B names a package that differs between releases of Debian: the first one that apt offers is installed.
 

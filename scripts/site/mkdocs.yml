@@ -46,6 +46,7 @@ nav:
       - Store users and orders: docs/guides/users_and_orders.md
       - Back up and restore: docs/guides/backup.md
       - Test with partitions: docs/guides/partitions.md
+      - When one cluster is not enough: docs/guides/scaling.md
       - Config:
           - History and undo: docs/guides/config.md
           - Live config: docs/guides/live_config.md

@@ -21,6 +21,14 @@ def running(*words, **variables):
             process.kill()
 
 
+def kept_rules(standby):
+    """Returns no rules while the standby installs its first copy, because it then refuses reads."""
+    done = subprocess.run([program_path("keelctl"), "history", "keep"], env={**ENVIRONMENT, **as_root(standby)},
+                          capture_output=True, text=True, check=False)
+    assert done.returncode == 0 or "no complete copy yet" in done.stderr, done.stderr
+    return done.stdout
+
+
 def as_root(host):
     return {"KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}
 
@@ -81,9 +89,9 @@ def test_orders_config_and_services_outlast_a_release_a_restore_and_a_promotion(
     restored.ctl("settings", "set", "archive-retention", "1h")
     source = [f"--from-{flag}={restored.folder}/{name}.pem" for flag, name in (("cacert", "ca"), ("cert", "root"), ("key", "root"))]
     with running("standby", "follow", f"--from=https://{restored.endpoint}", *source, f"--work-dir={site.folder}/work", **as_root(standby)):
-        wait_for("the standby has the rule", lambda: CONFIG in standby.ctl("history", "keep"))
+        wait_for("the standby has the rule", lambda: CONFIG in kept_rules(standby))
         restored.ctl("history", "keep", "later/", "--for=1d")
-        wait_for("it follows the rules", lambda: "later/" in standby.ctl("history", "keep"))
+        wait_for("it follows the rules", lambda: "later/" in kept_rules(standby))
         restored.kill()
         standby.ctl("standby", "promote")
     settings = {each["name"]: each["value"] for each in json.loads(standby.ctl("settings", "list", "-w=json"))}

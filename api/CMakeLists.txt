@@ -55,6 +55,7 @@ function(keel_protos name)
 endfunction()
 
 keel_protos(peer_api PROTOS keel/peer.proto)
+keel_protos(errors_api PROTOS keel/errors.proto)
 keel_protos(otlp_api PROTOS keel/otlp.proto)
 
 # etcd's services. Headers of one file include those of others, so all are generated together.
@@ -62,7 +63,7 @@ keel_protos(grpc_api ROOT ${CMAKE_CURRENT_SOURCE_DIR} PROTOS
   grpc/health/v1/health.proto
   grpc/reflection/v1/reflection.proto
   grpc/reflection/v1alpha/reflection.proto)
-keel_protos(api DEPS grpc_api PROTOS
+keel_protos(api DEPS grpc_api errors_api PROTOS
   authpb/auth.proto
   etcdserverpb/auth.proto
   etcdserverpb/cluster.proto
@@ -88,6 +89,7 @@ keel_protos(api DEPS grpc_api PROTOS
   v3lockpb/v3lock.proto)
 
 # This target is for tools that read the code without building it.
-add_custom_target(generated_headers DEPENDS peer_api_headers otlp_api_headers grpc_api_headers api_headers)
+add_custom_target(generated_headers
+  DEPENDS errors_api_headers peer_api_headers otlp_api_headers grpc_api_headers api_headers)
 
 add_subdirectory(releases)

@@ -67,9 +67,11 @@ std::string_view CodeName(Code code) {
   return number < kCodeNames.size() ? kCodeNames[number] : "UNKNOWN";
 }
 
-Status::Status(Code code, std::string message) {
+Status::Status(Code code, std::string message) : Status(code, std::move(message), nullptr) {}
+
+Status::Status(Code code, std::string message, std::shared_ptr<const ErrorDetails> details) {
   if (code == Code::kOk) return;
-  failure_.reset(new Failure{code, std::move(message)});
+  failure_.reset(new Failure{code, std::move(message), std::move(details)});
 }
 
 Status::Status(const Status& other)
@@ -90,7 +92,12 @@ Status Status::WithContext(std::string_view context) const {
   if (ok()) return {};
   std::string message(context);
   message.append(": ").append(failure_->message);
-  return {failure_->code, std::move(message)};
+  return WithMessage(std::move(message));
+}
+
+Status Status::WithMessage(std::string message) const {
+  if (ok()) return {};
+  return {failure_->code, std::move(message), failure_->details};
 }
 
 std::string Status::ToString() const {

@@ -38,6 +38,9 @@ enum class Code : uint8_t {
 // Returns the code's name as gRPC spells it: "OK", "NOT_FOUND".
 [[nodiscard]] std::string_view CodeName(Code code);
 
+// api/errors/errors.h defines it. A Status only carries it.
+struct ErrorDetails;
+
 class [[nodiscard]] Status {
  public:
   Status() = default;
@@ -49,6 +52,7 @@ class [[nodiscard]] Status {
 
   // With kOk the message is dropped.
   Status(Code code, std::string message);
+  Status(Code code, std::string message, std::shared_ptr<const ErrorDetails> details);
 
   [[nodiscard]] static Status Ok() { return {}; }
 
@@ -56,10 +60,17 @@ class [[nodiscard]] Status {
   [[nodiscard]] Code code() const { return ok() ? Code::kOk : failure_->code; }
   // The view is valid until this Status is destroyed or assigned to; it is empty when OK.
   [[nodiscard]] std::string_view message() const;
+  // Returns the fields of an error that crosses the API, or null. Comparisons ignore them.
+  [[nodiscard]] const ErrorDetails* details() const {
+    return ok() ? nullptr : failure_->details.get();
+  }
 
   // Returns the same failure with the caller's context in front: "opening the log: permission
   // denied".
   [[nodiscard]] Status WithContext(std::string_view context) const;
+
+  // Returns the same failure in other words.
+  [[nodiscard]] Status WithMessage(std::string message) const;
 
   // Returns "OK", or text such as "NOT_FOUND: no such key".
   [[nodiscard]] std::string ToString() const;
@@ -75,6 +86,7 @@ class [[nodiscard]] Status {
   struct Failure {
     Code code;
     std::string message;
+    std::shared_ptr<const ErrorDetails> details;
   };
 
   // Not inline, because nearly every function destroys a Status.

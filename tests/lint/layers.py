@@ -11,7 +11,7 @@ TOP_FOLDERS = {
     "api": "base",
     "raft": "base",
     "wal": "base",
-    "kv": "base",
+    "kv": "base api",
     "net": "base api",
     "client": "base api net",
     "server": "base api net raft wal kv",

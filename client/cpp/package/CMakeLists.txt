@@ -18,7 +18,7 @@ set(out ${CMAKE_CURRENT_BINARY_DIR})
 
 set(protos authpb/auth mvccpb/kv v3electionpb/v3election v3lockpb/v3lock
   etcdserverpb/auth etcdserverpb/cluster etcdserverpb/header etcdserverpb/kv etcdserverpb/lease
-  etcdserverpb/maintenance etcdserverpb/watch keel/history keel/kv keel/session keel/tables)
+  etcdserverpb/maintenance etcdserverpb/watch keel/errors keel/history keel/kv keel/session keel/tables)
 list(TRANSFORM protos REPLACE ".+" "${out}/lite/api/\\0.pb.cc" OUTPUT_VARIABLE messages)
 list(TRANSFORM protos REPLACE ".+" "${root}api/\\0.proto")
 # That file only names the paths of the JSON gateway, and would need descriptors.

@@ -104,11 +104,6 @@ void UpdateKeySets(AuthRole* role) {
 }  // namespace
 
 KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch) {
-  if (op.action >= AuthAction::kAddJoinToken) {
-    if (!op.user.empty() && setup_.join_tokens.erase(op.user) == 0) return KvError::kUserNotFound;
-    ChangeSetup(op, batch);
-    return KvError::kNone;
-  }
   const KvError refused = Change(op, state);
   enabled_ = state->auth_enabled;
   revision_ = state->auth_revision;
@@ -117,17 +112,20 @@ KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch)
   return refused;
 }
 
-void AuthState::ChangeSetup(const AuthOp& op, WriteBatch* batch) {
-  if (op.action == AuthAction::kSetSealedCa) {
-    setup_.sealed_ca = op.secret;
-    return batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kSealedCaName), op.secret);
-  }
+KvError AuthState::Apply(const SetupOp& op, WriteBatch* batch) {
   std::set<std::string>& tokens = setup_.join_tokens;
-  if (op.action == AuthAction::kAddJoinToken) tokens.insert(op.secret);
+  if (!op.removed_join_token.empty() && tokens.erase(op.removed_join_token) == 0)
+    return KvError::kJoinTokenChanged;
+  if (!op.added_join_token.empty()) tokens.insert(op.added_join_token);
   if (tokens.size() > SetupRecords::kJoinTokensMax) tokens.erase(tokens.begin());
   std::string record;
   for (const std::string& token : tokens) AppendLengthPrefixed(&record, token);
   batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kJoinTokensName), record);
+  if (!op.sealed_ca.empty()) {
+    setup_.sealed_ca = op.sealed_ca;
+    batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kSealedCaName), op.sealed_ca);
+  }
+  return KvError::kNone;
 }
 
 void AuthState::RevokeTokenKeys(WriteBatch* batch) {
@@ -142,7 +140,7 @@ KvError AuthState::Change(const AuthOp& op, StoreState* state) {
   if (op.action == AuthAction::kEnable) return Enable(state);
   if (op.action == AuthAction::kAddTokenKey) {
     std::vector<std::string>& keys = token_keys_.keys;
-    keys.insert(keys.begin(), op.secret);
+    keys.insert(keys.begin(), op.token_key);
     if (keys.size() > TokenKeys::kKeysMax) keys.pop_back();
     return KvError::kNone;
   }
@@ -165,9 +163,6 @@ KvError AuthState::ChangeRecords(const AuthOp& op, StoreState* state) {
   switch (op.action) {
     case AuthAction::kEnable:
     case AuthAction::kAddTokenKey:
-    case AuthAction::kAddJoinToken:
-    case AuthAction::kRemoveJoinToken:
-    case AuthAction::kSetSealedCa:
       break;
     case AuthAction::kDisable:
       state->auth_enabled = false;
@@ -205,7 +200,8 @@ KvError AuthState::ChangeUser(const AuthOp& op) {
   if (op.action == AuthAction::kUserAdd) {
     // A zero byte marks the cluster's own commands.
     if (op.user.empty() || op.user.find('\0') != std::string::npos) return KvError::kUserEmpty;
-    const AuthUser user{.password_hash = op.secret, .roles = {}, .credentials_since = revision_};
+    const AuthUser user{
+        .password_hash = op.password_hash, .roles = {}, .credentials_since = revision_};
     const bool added = users_.try_emplace(op.user, user).second;
     return added ? KvError::kNone : KvError::kUserExists;
   }
@@ -217,7 +213,7 @@ KvError AuthState::ChangeUser(const AuthOp& op) {
       return KvError::kNone;
     case AuthAction::kUserSetPassword:
       // As in etcd, a user who was added without a password never gets one.
-      if (!user->second.password_hash.empty()) user->second.password_hash = op.secret;
+      if (!user->second.password_hash.empty()) user->second.password_hash = op.password_hash;
       user->second.credentials_since = revision_;
       return KvError::kNone;
     case AuthAction::kUserGrantRole:

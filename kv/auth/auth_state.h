@@ -77,6 +77,7 @@ class AuthState {
 
   // Applies a change and adds the changed records to the batch. A refused change has no effect.
   [[nodiscard]] KvError Apply(const AuthOp& op, StoreState* state, WriteBatch* batch);
+  [[nodiscard]] KvError Apply(const SetupOp& op, WriteBatch* batch);
   // Does the part of kRevokeTokens that changes neither the users nor the revision.
   void RevokeTokenKeys(WriteBatch* batch);
 
@@ -110,7 +111,6 @@ class AuthState {
   [[nodiscard]] KvError ChangeUser(const AuthOp& op);
   [[nodiscard]] KvError ChangeRole(const AuthOp& op);
   [[nodiscard]] KvError ChangePermission(const AuthOp& op, AuthRole* role);
-  void ChangeSetup(const AuthOp& op, WriteBatch* batch);
   void Save(const AuthOp& op, WriteBatch* batch) const;
   void SaveTokenKeys(WriteBatch* batch) const;
   void SaveUser(const std::string& name, WriteBatch* batch) const;

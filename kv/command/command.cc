@@ -182,12 +182,20 @@ void Visit(Codec& a, Is<ArchiveRecord> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kSetSealedCa);
+  a.Limited(v.action, AuthAction::kRevokeTokens);
   a(v.user);
   a(v.role);
-  a(v.secret);
+  a(v.password_hash);
   a.Limited(v.permission.kind, PermissionKind::kReadWrite);
   Visit(a, v.permission.keys);
+  a(v.token_key);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<SetupOp> auto& v) {
+  a(v.removed_join_token);
+  a(v.added_join_token);
+  a(v.sealed_ca);
 }
 
 template <class Codec>

@@ -251,23 +251,28 @@ enum class AuthAction : uint8_t {
   kRoleRevokePermission = 10,
   kAddTokenKey = 11,
   kRevokeTokens = 12,
-  kAddJoinToken = 13,
-  kRemoveJoinToken = 14,
-  kSetSealedCa = 15,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
-  std::string user;  // for join tokens: the record that is replaced or removed; it must exist
+  std::string user;
   std::string role;
-  // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
-  // only by certificate. For kAddTokenKey: a public key. For later actions: a part of
-  // SetupRecords. Backups contain this field.
-  std::string secret;
+  // In libxcrypt's format; empty if the user may log in only by certificate. Backups contain it.
+  std::string password_hash;
   Permission permission;
-  // A cluster that refuses other writes takes these, because its operator must be able to log in,
-  // and to replace a member.
+  std::string token_key;  // a public key
+  // A cluster that refuses other writes takes these, because its operator must be able to log in.
   [[nodiscard]] bool IsAlwaysAccepted() const { return action >= AuthAction::kAddTokenKey; }
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
+};
+
+// Changes the SetupRecords (kv/auth/auth_state.h); an empty field changes nothing. A cluster that
+// refuses other writes takes it, because its operator must be able to replace a member.
+struct SetupOp {
+  // The command is refused unless this token is stored, so of two rival changes only one counts.
+  std::string removed_join_token;
+  std::string added_join_token;
+  std::string sealed_ca;
+  friend bool operator==(const SetupOp&, const SetupOp&) = default;
 };
 
 // ---- a standby: see standby.h ----
@@ -339,7 +344,7 @@ struct VoidOp {
 using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                                LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
                                ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
-                               ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp>;
+                               ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp, SetupOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

@@ -47,6 +47,7 @@ namespace keel::kv {
   X(kSessionAnswerDropped, 35, kFailedPrecondition, "carried out before; the answer is not kept") \
   X(kSessionShared, 36, kFailedPrecondition,                                                      \
     "another call has used this sequence number: open a new session")                             \
+  X(kSessionExists, 37, kAborted, "a session with this id exists: open another one")              \
   X(kRootUserNotExist, 40, kFailedPrecondition, "root user does not exist")                       \
   X(kRootRoleNotExist, 41, kFailedPrecondition, "root user does not have root role")              \
   X(kUserEmpty, 42, kInvalidArgument, "user name is empty")                                       \
@@ -61,6 +62,8 @@ namespace keel::kv {
   X(kPermissionDenied, 51, kPermissionDenied, "permission denied")                                \
   X(kAuthOldRevision, 52, kInvalidArgument, "revision of auth store is old")                      \
   X(kInvalidAuthManagement, 53, kInvalidArgument, "invalid auth management")                      \
+  X(kJoinTokenChanged, 54, kAborted,                                                              \
+    "the join token has just been used or revoked: repeat the command")                           \
   X(kNotANumber, 60, kFailedPrecondition, "the value is not a decimal 64-bit number")             \
   X(kOutOfBounds, 61, kOutOfRange, "the counter would be outside its bounds")                     \
   X(kOverflow, 62, kOutOfRange, "the counter would overflow 64 bits")                             \

@@ -69,7 +69,7 @@ bool SessionTable::MakeRoomFor(const std::string& user, const Scope& scope) {
 }
 
 KvError SessionTable::Open(SessionId id, const std::string& user, const Scope& scope) {
-  if (sessions_.contains(id)) return KvError::kSessionWrongUser;
+  if (sessions_.contains(id)) return KvError::kSessionExists;
   if (!MakeRoomFor(user, scope)) return KvError::kTooManySessions;
   Touch(id, Add(id, user, scope.elapsed_ms), scope);
   return KvError::kNone;

@@ -42,6 +42,7 @@ bool HasOnlyFirstUser(const AuthState& auth) {
 bool IsAllowedInStandby(const Command& command) {
   const Operation& op = command.operation;
   if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
+  if (std::holds_alternative<SetupOp>(op)) return true;
   return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
          std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
          std::holds_alternative<ArchiveRecord>(op) || std::holds_alternative<SessionOpenOp>(op) ||

@@ -333,6 +333,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
   if (const auto* op = std::get_if<AuthOp>(&operation)) {
     return Outcome{.error = ChangeAuth(*op)};
   }
+  if (const auto* op = std::get_if<SetupOp>(&operation)) return Outcome{.error = ChangeSetup(*op)};
   if (const auto* op = std::get_if<CopyOp>(&operation)) {
     pending_.BeginCommand({});  // the sender is not the author of these changes
     KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
@@ -450,6 +451,13 @@ KvError Store::ChangeAuth(const AuthOp& op) {
   auth_ = std::move(changed);
   if (op.action == AuthAction::kUserDelete) sessions_.DropAllOf(op.user, SessionScope());
   return KvError::kNone;
+}
+
+KvError Store::ChangeSetup(const SetupOp& op) {
+  auto changed = std::make_shared<AuthState>(*auth_);
+  const KvError refused = changed->Apply(op, &pending_.batch());
+  if (refused == KvError::kNone) auth_ = std::move(changed);
+  return refused;
 }
 
 void Store::UpdateChainHash(const LogEntry& entry, const Outcome& outcome) {

@@ -139,6 +139,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyCommand(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> CheckAndApply(const LogEntry& entry, const Command& command);
   [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
+  [[nodiscard]] KvError ChangeSetup(const SetupOp& op);
   [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);

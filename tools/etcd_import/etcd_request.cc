@@ -41,10 +41,10 @@ Result<MaybeOperation> ToAuthOperation(const pb::InternalRaftRequest& from) {
     op = {Action::kDisable};
   } else if (from.has_auth_user_add()) {
     op = {Action::kUserAdd, from.auth_user_add().name()};
-    KEEL_ASSIGN_OR_RETURN(op.secret, DecodeHash(from.auth_user_add()));
+    KEEL_ASSIGN_OR_RETURN(op.password_hash, DecodeHash(from.auth_user_add()));
   } else if (from.has_auth_user_change_password()) {
     op = {Action::kUserSetPassword, from.auth_user_change_password().name()};
-    KEEL_ASSIGN_OR_RETURN(op.secret, DecodeHash(from.auth_user_change_password()));
+    KEEL_ASSIGN_OR_RETURN(op.password_hash, DecodeHash(from.auth_user_change_password()));
   } else if (from.has_auth_user_delete()) {
     op = {Action::kUserDelete, from.auth_user_delete().name()};
   } else if (from.has_auth_user_grant_role()) {

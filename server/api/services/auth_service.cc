@@ -178,7 +178,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     shared_.hasher.Hash(password, [self = shared_from_this(), op = std::move(op), caller,
                                    reply](const Result<std::string>& hash) mutable {
       if (!hash.ok()) return reply.Fail(hash.status());
-      op.secret = *hash;
+      op.password_hash = *hash;
       self->parts_->context->client_thread().Post(
           [self, op = std::move(op), caller, reply]() mutable {
             ProposeAuth<Response>(self->parts_, std::move(op), caller, reply);
@@ -278,7 +278,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     if (HasTokenKey()) return done({});
     if (!login->reply.IsWanted()) return done(Cancelled("the client left before its turn"));
     const auth::Tokens::KeyPair key = shared_.tokens.MakeKey();
-    AuthOp op{.action = AuthAction::kAddTokenKey, .secret = key.published};
+    AuthOp op{.action = AuthAction::kAddTokenKey, .token_key = key.published};
     parts_->proposer.Propose(
         {.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
         [self = shared_from_this(), key, done](const Result<node::Applied>& applied) {
@@ -320,7 +320,7 @@ void UserAdd(const std::shared_ptr<Passwords>& passwords, const PartsPtr& parts,
   if (message.password().empty() && !message.hashedpassword().empty()) {
     const auto hash = DecodeBase64(message.hashedpassword());
     if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
-    op.secret = *hash;
+    op.password_hash = *hash;
     return ProposeAuth<pb::AuthUserAddResponse>(parts, std::move(op), caller, reply);
   }
   passwords->SetPassword<pb::AuthUserAddResponse>(message.password(), std::move(op), caller, reply);
@@ -337,7 +337,7 @@ void UserChangePassword(const std::shared_ptr<Passwords>& passwords, const Parts
   }
   const auto hash = DecodeBase64(message.hashedpassword());
   if (!hash.has_value()) return reply.Fail(StatusOf(ApiError::kBadRequest));
-  op.secret = hash->empty() ? "!" : *hash;  // no password has the hash "!"
+  op.password_hash = hash->empty() ? "!" : *hash;  // no password has the hash "!"
   ProposeAuth<Response>(parts, std::move(op), caller, reply);
 }
 

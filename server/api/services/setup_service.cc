@@ -105,14 +105,12 @@ void SendWithHeader(const Reply& reply, Response response) {
 }
 
 template <class Response>
-void ProposeSetup(const PartsPtr& parts, kv::AuthOp op, const Caller& caller, const Reply& reply,
+void ProposeSetup(const PartsPtr& parts, kv::SetupOp op, const Caller& caller, const Reply& reply,
                   Response response) {
   // A session would answer a repeated request without storing its new secret.
   parts->proposer.Propose(
       {.command = {WithoutSession(caller).origin, std::move(op)}, .essential = true},
       [reply, response](const Result<node::Applied>& applied) {
-        if (applied.status() == StatusOf(kv::KvError::kUserNotFound))
-          return reply.Fail(Aborted("the token has just changed: repeat the command"));
         applied.ok() ? SendWithHeader(reply, response) : reply.Fail(applied.status());
       });
 }
@@ -196,15 +194,12 @@ void UseToken(const PartsPtr& parts, const Join& join, const std::string& stored
   StoredToken token = StoredToken::Decode(stored);
   if (token.HasAdmitted(join.joiner.new_id)) return AddJoiner(parts, join, *change);
   token.record.add_joined(join.joiner.new_id.value());
-  kv::AuthOp op{.action = kv::AuthAction::kAddJoinToken, .user = stored, .secret = token.Encode()};
-  parts->proposer.Propose(
-      {.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
-      [parts, join, change = *change](const Result<node::Applied>& applied) {
-        if (applied.ok()) return AddJoiner(parts, join, change);
-        const bool was_used = applied.status() == StatusOf(kv::KvError::kUserNotFound);
-        join.reply.Fail(was_used ? Aborted("another host uses the token: repeat the command")
-                                 : applied.status());
-      });
+  kv::SetupOp op{.removed_join_token = stored, .added_join_token = token.Encode()};
+  parts->proposer.Propose({.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
+                          [parts, join, change = *change](const Result<node::Applied>& applied) {
+                            applied.ok() ? AddJoiner(parts, join, change)
+                                         : join.reply.Fail(applied.status());
+                          });
 }
 
 // Returns the stored token.
@@ -313,8 +308,7 @@ void CreateJoinToken(const PartsPtr& parts, const api::CreateTokenRequest& messa
     return reply.Fail(StatusOf(kv::KvError::kPermissionDenied));
   token.record.set_removals(config->tombstones().size());
   *response.mutable_token() = token.Describe();
-  ProposeSetup(parts, {.action = kv::AuthAction::kAddJoinToken, .secret = token.Encode()}, caller,
-               reply, std::move(response));
+  ProposeSetup(parts, {.added_join_token = token.Encode()}, caller, reply, std::move(response));
 }
 
 void RevokeJoinToken(const PartsPtr& parts, const api::RevokeTokenRequest& message,
@@ -322,8 +316,8 @@ void RevokeJoinToken(const PartsPtr& parts, const api::RevokeTokenRequest& messa
   const ViewPtr view = parts->context->view();
   for (const std::string& record : view->auth().setup().join_tokens) {
     if (StoredToken::Decode(record).Describe().id() != message.token_id()) continue;
-    return ProposeSetup(parts, {.action = kv::AuthAction::kRemoveJoinToken, .user = record}, caller,
-                        reply, api::RevokeTokenResponse());
+    return ProposeSetup(parts, {.removed_join_token = record}, caller, reply,
+                        api::RevokeTokenResponse());
   }
   reply.Fail(NotFound("there is no such join token: `keelctl token list` shows their ids"));
 }
@@ -335,10 +329,8 @@ void SaveCa(const PartsPtr& parts, const api::SaveCaRequest& message, const Call
         FailedPrecondition("this is not the CA that the member uses: `keelctl doctor` says "
                            "whether it can read that"));
   }
-  ProposeSetup(
-      parts,
-      {.action = kv::AuthAction::kSetSealedCa, .secret = message.sealed().SerializeAsString()},
-      caller, reply, api::SaveCaResponse());
+  ProposeSetup(parts, {.sealed_ca = message.sealed().SerializeAsString()}, caller, reply,
+               api::SaveCaResponse());
 }
 
 template <class Request>

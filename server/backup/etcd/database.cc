@@ -168,7 +168,7 @@ Status EtcdDatabase::ReadAuth() {
     KEEL_RETURN_IF_ERROR(ParseRecord(value, &user));
     ops.push_back({.action = Action::kUserAdd,
                    .user = user.name(),
-                   .secret = user.options().no_password() ? "" : user.password()});
+                   .password_hash = user.options().no_password() ? "" : user.password()});
     for (const std::string& role : user.roles()) {
       if (!roles.contains(role)) continue;
       ops.push_back({.action = Action::kUserGrantRole, .user = user.name(), .role = role});

@@ -19,9 +19,10 @@ Result<std::string> ReadSealedCa(backup::SnapshotFileReader* file, const OnProgr
   }
 }
 
-Result<bool> ForEachAuthOp(const backup::Archive& archive, Index after,
-                           const std::function<void(const kv::AuthOp&, uint64_t time_ms)>& visit,
-                           const OnProgress& on_progress) {
+Result<bool> ForEachArchivedOperation(
+    const backup::Archive& archive, Index after,
+    const std::function<void(const kv::Operation&, uint64_t time_ms)>& visit,
+    const OnProgress& on_progress) {
   const backup::Catalogue& catalogue = archive.catalogue();
   const uint64_t total = std::max(catalogue.EndAfter(catalogue.bases.back()).index, after) - after;
   bool is_complete = true;
@@ -36,9 +37,7 @@ Result<bool> ForEachAuthOp(const backup::Archive& archive, Index after,
       for (const backup::ArchivedEntry& entry : entries) {
         index = index.Next();
         const auto command = index > seen ? DecodeArchived(entry) : std::nullopt;
-        const auto* op =
-            command.has_value() ? std::get_if<kv::AuthOp>(&command->operation) : nullptr;
-        if (op != nullptr) visit(*op, entry.time_ms);
+        if (command.has_value()) visit(command->operation, entry.time_ms);
       }
       KEEL_RETURN_IF_ERROR(on_progress({std::max(index, after) - after, total}));
     }

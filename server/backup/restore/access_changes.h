@@ -15,11 +15,11 @@ using OnProgress = std::function<Status(const RestoreOptions::Progress&)>;
 [[nodiscard]] Result<std::string> ReadSealedCa(backup::SnapshotFileReader* file,
                                                const OnProgress& on_progress);
 
-// Visits the archived requests on users, roles and the set-up that follow the entry `after`. Some
-// may have been refused. Returns false if the archive lacks some entries between that and its end.
-[[nodiscard]] Result<bool> ForEachAuthOp(
+// Visits the archived operations that follow the entry `after`. Some may have been refused. Returns
+// false if the archive lacks some entries between that and its end.
+[[nodiscard]] Result<bool> ForEachArchivedOperation(
     const backup::Archive& archive, Index after,
-    const std::function<void(const kv::AuthOp&, uint64_t time_ms)>& visit,
+    const std::function<void(const kv::Operation&, uint64_t time_ms)>& visit,
     const OnProgress& on_progress);
 
 }  // namespace keel::restore

@@ -21,6 +21,7 @@ bool MustSurvive(const kv::Command& command) {
   const kv::Operation& op = command.operation;
   if (command.origin.IsCluster()) return false;
   if (const auto* auth = std::get_if<kv::AuthOp>(&op)) return !auth->IsAlwaysAccepted();
+  if (std::holds_alternative<kv::SetupOp>(op)) return false;
   if (std::holds_alternative<kv::TxnOp>(op)) return kv::WritesKeys(op);
   return !std::holds_alternative<kv::SessionOpenOp>(op) &&
          !std::holds_alternative<kv::SessionCloseOp>(op);

@@ -48,8 +48,9 @@ kv::AuthOp SampleGrant() {
   return {.action = kv::AuthAction::kRoleGrantPermission,
           .user = "u",
           .role = "r",
-          .secret = "s",
-          .permission = {.kind = kv::PermissionKind::kWrite, .keys = {"a", "b"}}};
+          .password_hash = "s",
+          .permission = {.kind = kv::PermissionKind::kWrite, .keys = {"a", "b"}},
+          .token_key = "k"};
 }
 
 void PrintKeyCommands() {
@@ -137,6 +138,7 @@ void PrintOtherCommands() {
   PrintCommand("command/alarm",
                kv::AlarmOp{.raise = true, .kind = kv::AlarmKind::kCorrupt, .member = NodeId(3)});
   PrintCommand("command/auth", SampleGrant());
+  PrintCommand("command/setup", kv::SetupOp{"r", "a", "c"});
   PrintCommand("command/archive",
                kv::ArchiveRecord{kv::ArchiveSlot::kRehearsals, 2, Index(3), "body", "tail"});
   const kv::SourceUpdate update{.source_id = 2,

@@ -302,7 +302,7 @@ void EnableAuth(StoreWorld* world) {
   for (const AuthOp& op :
        {AuthOp{.action = AuthAction::kUserAdd, .user = "root"},
         AuthOp{.action = AuthAction::kUserGrantRole, .user = "root", .role = "root"},
-        AuthOp{.action = AuthAction::kUserAdd, .user = "ann", .secret = "old"},
+        AuthOp{.action = AuthAction::kUserAdd, .user = "ann", .password_hash = "old"},
         AuthOp{.action = AuthAction::kRoleAdd, .role = "r"},
         AuthOp{.action = AuthAction::kRoleGrantPermission,
                .role = "r",
@@ -333,8 +333,8 @@ std::string OldCredentialsHunt() {
   EnableAuth(&world);
   const Origin ann{.user = "ann", .auth_revision = world.store().auth().revision()};
   const Origin root{.user = "root", .auth_revision = ann.auth_revision};
-  (void)world.Apply(AuthOp{.action = AuthAction::kUserSetPassword, .user = "ann", .secret = "new"},
-                    root);
+  (void)world.Apply(
+      AuthOp{.action = AuthAction::kUserSetPassword, .user = "ann", .password_hash = "new"}, root);
   return world.Apply(PutOp{.key = "a", .value = "1"}, ann).error == KvError::kAuthOldRevision
              ? ""
              : "a login outlived the change of its password";

@@ -156,7 +156,7 @@ TEST_F(AuthTest, ANewPasswordEndsEarlierLogins) {
   const PutOp put{.key = "c", .value = "1"};
   Do({.action = AuthAction::kUserAdd, .user = "bob"});
   EXPECT_EQ(world_.Apply(put, before).error, KvError::kNone) << "only its own password matters";
-  Do({.action = AuthAction::kUserSetPassword, .user = "ann", .secret = "new"});
+  Do({.action = AuthAction::kUserSetPassword, .user = "ann", .password_hash = "new"});
   EXPECT_EQ(world_.Apply(put, before).error, KvError::kAuthOldRevision);
   EXPECT_EQ(world_.Apply(put, As("ann")).error, KvError::kNone);
   const Origin deleted = As("ann");
@@ -196,12 +196,26 @@ TEST_F(AuthTest, TheAuthRevisionCountsChangesAsEtcdDoes) {
   EXPECT_EQ(revision(), before.Next());
   Do({.action = AuthAction::kDisable});
   Do({.action = AuthAction::kEnable});
-  Do({.action = AuthAction::kAddTokenKey, .secret = "key"});
+  Do({.action = AuthAction::kAddTokenKey, .token_key = "key"});
   EXPECT_EQ(revision(), before.Next());
   world_.Restart();
   EXPECT_EQ(revision(), before.Next());
   EXPECT_TRUE(world_.store().auth().enabled());
   EXPECT_EQ(world_.store().auth().token_keys().keys, std::vector<std::string>{"key"});
+}
+
+TEST_F(AuthTest, OfTwoChangesOfAJoinTokenOnlyTheFirstCounts) {
+  const auto change = [this](const SetupOp& op) { return world_.Apply(op, Root()).error; };
+  EXPECT_EQ(world_.Apply(SetupOp{.added_join_token = "a"}, As("ann")).error,
+            KvError::kPermissionDenied);
+  EXPECT_EQ(change({.sealed_ca = "ca"}), KvError::kNone);
+  EXPECT_EQ(change({.added_join_token = "a"}), KvError::kNone);
+  EXPECT_EQ(change({.removed_join_token = "a", .added_join_token = "b"}), KvError::kNone);
+  EXPECT_EQ(change({.removed_join_token = "a", .added_join_token = "c"}),
+            KvError::kJoinTokenChanged);
+  world_.Restart();
+  EXPECT_EQ(world_.store().auth().setup().join_tokens, std::set<std::string>{"b"});
+  EXPECT_EQ(world_.store().auth().setup().sealed_ca, "ca");
 }
 
 TEST_F(AuthTest, RolesTogetherCoverWhatNoneCoversAlone) {

@@ -113,14 +113,15 @@ TEST_F(SnapshotTest, RefusesASnapshotOlderThanTheStore) {
 }
 
 TEST_F(SnapshotTest, ANewPasswordAfterARestoreEndsLoginsFromAfterTheBackup) {
-  world_.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "old"});
+  world_.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .password_hash = "old"});
   world_.Apply(AuthOp{.action = AuthAction::kUserGrantRole, .user = "root", .role = "root"});
   world_.Apply(AuthOp{.action = AuthAction::kEnable});
   const Origin later{.user = "root", .auth_revision = world_.store().state().auth_revision + 5};
   ASSERT_TRUE(MakeRestored(&world_.engine(), {.applied = world_.store().state().applied}).ok());
   world_.Restart();
-  world_.Apply(AuthOp{.action = AuthAction::kUserSetPassword, .user = "root", .secret = "new"},
-               {.user = "root", .auth_revision = world_.store().state().auth_revision});
+  world_.Apply(
+      AuthOp{.action = AuthAction::kUserSetPassword, .user = "root", .password_hash = "new"},
+      {.user = "root", .auth_revision = world_.store().state().auth_revision});
   EXPECT_EQ(world_.store().view()->auth().CheckUser(later), KvError::kAuthOldRevision);
 }
 

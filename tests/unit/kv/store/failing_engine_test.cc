@@ -185,7 +185,7 @@ TEST_P(FailingEngineTest, AFailedReadOfALeasesKeysGrantsNoPermission) {
            {.action = AuthAction::kRoleAdd, .role = "some"},
            {.action = AuthAction::kRoleGrantPermission, .role = "some", .permission = permission},
            {.action = AuthAction::kUserGrantRole, .user = "ann", .role = "some"},
-           {.action = AuthAction::kEnable, .secret = "key"}}) {
+           {.action = AuthAction::kEnable}}) {
     ASSERT_EQ(world_.Apply(op).error, KvError::kNone);
   }
   const Origin ann{.user = "ann", .auth_revision = world_.store().auth().revision()};

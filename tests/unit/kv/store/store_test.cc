@@ -90,7 +90,7 @@ TEST(Store, RestartKeepsTheWholeState) {
   world.Put("a", "1", LeaseId(1));
   world.Apply(SessionOpenOp{.id = SessionId(7)});
   world.Apply(PutOp{.key = "b", .value = "2"}, InSession(1));
-  world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "x"});
+  world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .password_hash = "x"});
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kCorrupt, .member = NodeId(9)});
   // The archive goes on during the alarm.
   world.Apply(ArchiveRecord{.serial = 1, .through = Index(3), .body = "b", .tail = "t"});

@@ -27,7 +27,7 @@ class TokensTest : public testing::Test {
   TokensTest() {
     Do({.action = kv::AuthAction::kUserAdd, .user = "root"});
     Do({.action = kv::AuthAction::kUserGrantRole, .user = "root", .role = "root"});
-    Do({.action = kv::AuthAction::kUserAdd, .user = "ann", .secret = "hash"});
+    Do({.action = kv::AuthAction::kUserAdd, .user = "ann", .password_hash = "hash"});
     Do({.action = kv::AuthAction::kEnable});
   }
   void Do(const kv::AuthOp& op) {
@@ -37,7 +37,7 @@ class TokensTest : public testing::Test {
   std::string Login(const std::string& user, Tokens* tokens) {
     if (!tokens->HasKey(auth_)) {
       const Tokens::KeyPair key = tokens->MakeKey();
-      Do({.action = kv::AuthAction::kAddTokenKey, .secret = key.published});
+      Do({.action = kv::AuthAction::kAddTokenKey, .token_key = key.published});
       tokens->UseKey(key);
     }
     return tokens->Make({.user = user, .auth_revision = auth_.revision(), .applied = Index(42)})
@@ -91,7 +91,7 @@ TEST_F(TokensTest, ANewPasswordOrANewKeyEndsTheToken) {
   const std::string root = Login("root", &tokens_);
   const std::string ann = Login("ann", &tokens_);
   ASSERT_TRUE(tokens_.Check(ann, auth_).has_value());
-  Do({.action = kv::AuthAction::kUserSetPassword, .user = "ann", .secret = "other"});
+  Do({.action = kv::AuthAction::kUserSetPassword, .user = "ann", .password_hash = "other"});
   EXPECT_FALSE(tokens_.Check(ann, auth_).has_value());
   EXPECT_TRUE(tokens_.Check(root, auth_).has_value()) << "root has its old password";
   Do({.action = kv::AuthAction::kDisable});
@@ -168,7 +168,7 @@ TEST_F(TokensTest, AMemberWhoseKeyWasDroppedAtTheLimitMakesAnother) {
   Login("ann", &tokens_);
   for (size_t i = 0; i < kv::TokenKeys::kKeysMax; ++i) {
     ASSERT_TRUE(tokens_.HasKey(auth_));
-    Do({.action = kv::AuthAction::kAddTokenKey, .secret = other_member_.MakeKey().published});
+    Do({.action = kv::AuthAction::kAddTokenKey, .token_key = other_member_.MakeKey().published});
   }
   EXPECT_FALSE(tokens_.HasKey(auth_));
   EXPECT_TRUE(other_member_.Check(Login("ann", &tokens_), auth_).has_value());

@@ -78,12 +78,13 @@ Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
   Status fits = UnsealCa(*sealed, recovery_key).status();
   if (fits.ok()) sealed_ca_ = *sealed;
   if (!archive_.has_value()) return fits;
-  const auto visit = [&](const kv::AuthOp& op, uint64_t /*time_ms*/) {
-    if (op.action != kv::AuthAction::kSetSealedCa) return;
-    fits = UnsealCa(op.secret, recovery_key).status();
-    if (fits.ok()) sealed_ca_ = op.secret;
+  const auto visit = [&](const kv::Operation& operation, uint64_t /*time_ms*/) {
+    const auto* op = std::get_if<kv::SetupOp>(&operation);
+    if (op == nullptr || op->sealed_ca.empty()) return;
+    fits = UnsealCa(op->sealed_ca, recovery_key).status();
+    if (fits.ok()) sealed_ca_ = op->sealed_ca;
   };
-  const auto read = restore::ForEachAuthOp(
+  const auto read = restore::ForEachArchivedOperation(
       *archive_, plan_.bases.front()->at.index, visit,
       [&progress](const auto& /*at*/) { return ShowRestoreProgress(&progress)({}); });
   if (read.status().code() == Code::kCancelled) return read.status();
@@ -96,17 +97,18 @@ Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
 // A restore takes these changes back, so it may revive a password that was stolen.
 void BackupSource::WarnOfLaterAccessChanges(Index restored) {
   std::map<std::string, uint64_t> changed;
-  const auto visit = [&changed](const kv::AuthOp& op, uint64_t time_ms) {
-    if (op.action >= kv::AuthAction::kAddTokenKey) return;
-    const bool is_password = op.action == kv::AuthAction::kUserSetPassword;
-    changed[!op.user.empty()   ? (is_password ? "the password of " : "the user ") + Quote(op.user)
-            : !op.role.empty() ? "the role " + Quote(op.role)
-                               : "whether logins are on"] = time_ms;
+  const auto visit = [&changed](const kv::Operation& operation, uint64_t time_ms) {
+    const auto* op = std::get_if<kv::AuthOp>(&operation);
+    if (op == nullptr || op->action >= kv::AuthAction::kAddTokenKey) return;
+    const bool is_password = op->action == kv::AuthAction::kUserSetPassword;
+    changed[!op->user.empty()   ? (is_password ? "the password of " : "the user ") + Quote(op->user)
+            : !op->role.empty() ? "the role " + Quote(op->role)
+                                : "whether logins are on"] = time_ms;
   };
   Progress progress(&context_.terminal(),
                     {.what = "looking for later changes of users", .write = HumanCount});
   const auto is_complete =
-      restore::ForEachAuthOp(*archive_, restored, visit, ShowRestoreProgress(&progress));
+      restore::ForEachArchivedOperation(*archive_, restored, visit, ShowRestoreProgress(&progress));
   for (const auto& [what, time_ms] : changed) {
     context_.terminal().Note("warning: " + what + " changed at " + FormatTimestamp(time_ms) +
                              ", and the restore has taken that back: repeat the change");

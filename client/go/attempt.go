@@ -98,7 +98,7 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	}
 	outgoing := metadata.AppendToOutgoingContext(ctx, expected.appendTo(pairs)...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
-		request = fields(slices.Clip(request)).withInt(fieldAwaitWait, roundUp(wait, time.Millisecond))
+		request = fields(slices.Clip(request)).withInt(fieldAwaitTaskRequestWaitMs, roundUp(wait, time.Millisecond))
 	}
 	// gRPC names the peer only if the request has got a stream on a connection.
 	var server peer.Peer

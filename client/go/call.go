@@ -55,7 +55,7 @@ func (c *Client) callFields(ctx context.Context, m method, request fields) (repl
 	if !reply.isWellFormed() {
 		return nil, invalidReplyError(m)
 	}
-	c.discovery.onTerm(uint64(reply.nested(fieldHeader).int(fieldRaftTerm)))
+	c.discovery.onTerm(uint64(reply.nested(fieldTxnResponseHeader).int(fieldResponseHeaderRaftTerm)))
 	return reply, err
 }
 

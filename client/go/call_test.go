@@ -88,7 +88,7 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.sessions++
-		return stream.SendMsg([]byte(fields{}.withInt(fieldOpenedSession, f.sessions)))
+		return stream.SendMsg([]byte(fields{}.withInt(fieldOpenResponseSession, f.sessions)))
 	case methodPut.path:
 		sent, _ := metadata.FromIncomingContext(stream.Context())
 		f.mu.Lock()
@@ -386,12 +386,12 @@ func TestAClientThatIsBeingClosedGrantsNoLease(t *testing.T) {
 }
 
 func TestAWriteWhoseReplyIsDamagedHasAnUnknownOutcome(t *testing.T) {
-	succeeded := fields{}.withFlag(fieldTxnSucceeded, true)
+	succeeded := fields{}.withFlag(fieldTxnResponseSucceeded, true)
 	for _, reply := range []string{
 		"\x0a\x05", // The header ends early.
 		"\x0a\x01\xff",
 		string(succeeded),
-		string(succeeded.withBytes(fieldTxnResponses, fields{}.withText(fieldResponseRange, "\xff"))),
+		string(succeeded.withBytes(fieldTxnResponseResponses, fields{}.withText(fieldResponseOpResponseRange, "\xff"))),
 	} {
 		member := (&fakeMember{txn: func(stream grpc.ServerStream) error { return stream.SendMsg([]byte(reply)) }}).start(t)
 		client := newClient(t, Config{Endpoints: []string{member.address}})

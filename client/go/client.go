@@ -108,7 +108,7 @@ func (c *Client) closeSession(ctx context.Context) {
 	if current := c.sessions.current.Load(); current != nil {
 		ctx, cancel := context.WithTimeout(ctx, 2*c.hedging.delay(methodCloseSession))
 		defer cancel()
-		c.send(ctx, c.pool.pick(nil), methodCloseSession, fields{}.withInt(fieldClosedSession, current.id), &ticket{})
+		c.send(ctx, c.pool.pick(nil), methodCloseSession, fields{}.withInt(fieldCloseRequestSession, current.id), &ticket{})
 	}
 }
 

@@ -31,7 +31,9 @@ func (e expectedCluster) allows(id uint64) bool {
 }
 
 // clusterOf reads the id without decoding the reply. It is field 1 of the header.
-func clusterOf(reply fields) uint64 { return uint64(reply.nested(fieldHeader).int(1)) }
+func clusterOf(reply fields) uint64 {
+	return uint64(reply.nested(fieldTxnResponseHeader).int(fieldResponseHeaderClusterId))
+}
 
 // isForeign reports whether the answer to an attempt must not count, because it may come from
 // another cluster.

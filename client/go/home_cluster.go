@@ -21,7 +21,7 @@ func (h *homeCluster) checkLease(reply *pb.ResponseHeader) error {
 func (h *homeCluster) follow(reply *pb.ResponseHeader, advice string) error {
 	switch id := reply.GetClusterId(); {
 	case id == 0 || id == h.id:
-	case h.id == 0, uint64(extensionsOf(reply).int(fieldPredecessorID)) == h.id:
+	case h.id == 0, uint64(extensionsOf(reply).int(fieldResponseHeaderPredecessorId)) == h.id:
 		h.id = id
 	default:
 		return errorf(ErrClusterChanged, "the cluster has changed from %x to %x, as after a restore: %s", h.id, id, advice)

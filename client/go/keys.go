@@ -37,7 +37,7 @@ func keyValueOf(kv *mvccpb.KeyValue) KeyValue {
 		Version:        kv.Version,
 		Lease:          LeaseID(kv.Lease),
 	}
-	if deadline := extensionsOf(kv).int(fieldExpiresAt); deadline != 0 {
+	if deadline := extensionsOf(kv).int(fieldKeyValueExpiresAtMs); deadline != 0 {
 		converted.ExpiresAt = time.UnixMilli(deadline)
 	}
 	return converted

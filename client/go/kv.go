@@ -172,7 +172,7 @@ func (r read) request(revision int64) *pb.RangeRequest {
 		request.SortOrder = pb.RangeRequest_DESCEND
 	}
 	if r.limit != 0 {
-		fields(nil).withInt(fieldSkipCount, 1).attachTo(request)
+		fields(nil).withInt(fieldRangeRequestSkipCount, 1).attachTo(request)
 	}
 	return request
 }

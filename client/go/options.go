@@ -84,10 +84,10 @@ func (p *put) request() *pb.PutRequest {
 	}
 	var extensions fields
 	if p.ttl != nil {
-		extensions = extensions.withInt(fieldPutTTL, roundUp(*p.ttl, time.Millisecond))
+		extensions = extensions.withInt(fieldPutRequestTtlMs, roundUp(*p.ttl, time.Millisecond))
 	}
 	if p.isCreateOnly {
-		extensions = extensions.withInt(fieldPutCreateOnly, 1)
+		extensions = extensions.withInt(fieldPutRequestCreateOnly, 1)
 	}
 	if extensions != nil {
 		extensions.attachTo(request)

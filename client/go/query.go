@@ -38,24 +38,25 @@ type Page[T any] struct {
 // one of these rows, or adds one to the page. A row that is no T has its error in [Row.Value].
 func (t Table[T]) Query(ctx context.Context, from Reader, query Query) (Page[T], error) {
 	reply, err := t.query(ctx, from, query, false)
-	return Page[T]{Rows: t.rowsOf(reply, insertsOf(from)), Cursor: string(reply.nested(fieldPageCursor))}, err
+	return Page[T]{Rows: t.rowsOf(reply, insertsOf(from)), Cursor: string(reply.nested(fieldQueryResponseCursor))}, err
 }
 
 // Count returns the number of rows that a query finds, without reading them. In a [Tx], only a change
 // of that number is a conflict.
 func (t Table[T]) Count(ctx context.Context, from Reader, query Query) (int64, error) {
 	reply, err := t.query(ctx, from, query, true)
-	return reply.int(fieldPageCount), err
+	return reply.int(fieldQueryResponseCount), err
 }
 
 func (t Table[T]) query(ctx context.Context, from Reader, q Query, isCount bool) (fields, error) {
-	request := fields{}.withText(fieldQueryTable, t.name).withText(fieldQueryOrderBy, q.OrderBy).
-		withFlag(fieldQueryReverse, q.Descending).withInt(fieldQueryLimit, int64(q.Limit)).withText(fieldQueryCursor, q.Cursor).
-		withTexts(fieldQueryFields, q.Fields).withFlag(fieldQueryCountOnly, isCount)
+	request := fields{}.withText(fieldQueryRequestTable, t.name).withText(fieldQueryRequestOrderBy, q.OrderBy).
+		withFlag(fieldQueryRequestReverse, q.Descending).withInt(fieldQueryRequestLimit, int64(q.Limit)).
+		withText(fieldQueryRequestCursor, q.Cursor).
+		withTexts(fieldQueryRequestFields, q.Fields).withFlag(fieldQueryRequestCountOnly, isCount)
 	keys, err := t.rows(), t.checkFields(q.Equal, q.Fields...)
 	if len(q.Equal) > 0 {
 		equal, failure := newDocument(from.transaction(), t.name, q.Equal)
-		request, err = equal.appendTo(request, fieldQueryEqual, fieldQueryReferences), cmp.Or(err, failure)
+		request, err = equal.appendTo(request, fieldQueryRequestEqual, fieldQueryRequestReferences), cmp.Or(err, failure)
 		if len(equal.references) > 0 {
 			keys = Prefix("") // The query needs the insert, which may go to any table.
 		}
@@ -69,10 +70,10 @@ func (t Table[T]) query(ctx context.Context, from Reader, q Query, isCount bool)
 			request, err = request.withBytes(number, encoded.text), cmp.Or(err, failure)
 		}
 	}
-	addBound(fieldQueryAtLeast, q.AtLeast)
-	addBound(fieldQueryAbove, q.Above)
-	addBound(fieldQueryAtMost, q.AtMost)
-	addBound(fieldQueryBelow, q.Below)
+	addBound(fieldQueryRequestAtLeast, q.AtLeast)
+	addBound(fieldQueryRequestAbove, q.Above)
+	addBound(fieldQueryRequestAtMost, q.AtMost)
+	addBound(fieldQueryRequestBelow, q.Below)
 	if err != nil {
 		return nil, err
 	}

@@ -95,14 +95,15 @@ func (r *Row[T]) fail(table string, cause error) {
 // rowsOf decodes the reply to a query, which may refer to these inserts.
 func (t Table[T]) rowsOf(reply fields, inserts []Ref) []Row[T] {
 	// Each row is decoded from the reply straight into its place.
-	encoded := slices.Collect(reply.each(fieldPageRows))
+	encoded := slices.Collect(reply.each(fieldQueryResponseRows))
 	rows := make([]Row[T], len(encoded))
 	for i, kv := range encoded {
-		rows[i].ID = parseID(strings.TrimPrefix(string(kv.nested(fieldRowKey)), t.name+"/"), inserts)
-		rows[i].decode(t.name, kv.nested(fieldRowValue))
+		rows[i].ID = parseID(strings.TrimPrefix(string(kv.nested(fieldKeyValueKey)), t.name+"/"), inserts)
+		rows[i].decode(t.name, kv.nested(fieldKeyValueValue))
 	}
-	for pending := range reply.each(fieldPagePending) {
-		row, reference := &rows[pending.int(fieldPendingRow)], pending.nested(fieldPendingReference)
+	for pending := range reply.each(fieldQueryResponsePendingFields) {
+		row := &rows[pending.int(fieldQueryResponsePendingFieldRow)]
+		reference := pending.nested(fieldQueryResponsePendingFieldReference)
 		name := string(reference.nested(fieldReferenceField))
 		if row.err == nil && !setRef(indirect(reflect.ValueOf(&row.value)), name, inserts[reference.int(fieldReferenceInsert)]) {
 			row.fail(t.name, refFieldError(name))

@@ -60,7 +60,7 @@ func (s *sessions) open(ctx context.Context, open func(context.Context) (fields,
 	if err != nil {
 		return err
 	}
-	id := reply.int(fieldOpenedSession)
+	id := reply.int(fieldOpenResponseSession)
 	if id == 0 {
 		return errorf(ErrUnavailable, "the server's reply to the request for a session is invalid")
 	}

@@ -31,8 +31,8 @@ type query struct {
 }
 
 func (r read) query() query {
-	request := fields{}.withText(fieldQueryKey, r.keys.start).withText(fieldQueryRangeEnd, r.keys.end).
-		withInt(fieldQueryLimit, int64(r.limit)).withFlag(fieldQueryReverse, r.isDescending)
+	request := fields{}.withText(fieldQueryRequestKey, r.keys.start).withText(fieldQueryRequestRangeEnd, r.keys.end).
+		withInt(fieldQueryRequestLimit, int64(r.limit)).withFlag(fieldQueryRequestReverse, r.isDescending)
 	q := query{request: string(request), keys: r.keys, isLong: !r.keys.isSingle()}
 	// A pending id needs its insert, which may go to any table. An insert also changes its table's counter.
 	if strings.Contains(r.keys.start, "/"+pendingMark) || r.keys.overlaps(tableCounters) {
@@ -106,8 +106,8 @@ func (tx *Tx) query(ctx context.Context, queries ...query) ([]fields, error) {
 			continue
 		}
 		found.isUsed = true
-		check := fields(q.request).withFixed(fieldQueryDigest, found.reply.fixed(fieldPageDigest))
-		tx.steps = append(tx.steps, step{op: keelOp(fieldRequestQuery, check, nil)})
+		check := fields(q.request).withFixed(fieldQueryRequestDigest, found.reply.fixed(fieldQueryResponseDigest))
+		tx.steps = append(tx.steps, step{op: keelOp(fieldRequestOpRequestQuery, check, nil)})
 		if !tx.isTouched(q, 0) {
 			tx.storedReads = append(tx.storedReads, q)
 		}
@@ -159,7 +159,7 @@ func (c *Client) sendQueries(ctx context.Context, mode int64, writes []Op, queri
 	for chunk := range slices.Chunk(queries, perCall) {
 		ops := slices.Clip(writes)
 		for _, q := range chunk {
-			op := keelOp(fieldRequestQuery, fields(q.request).withInt(fieldQueryRevision, *revision), nil)
+			op := keelOp(fieldRequestOpRequestQuery, fields(q.request).withInt(fieldQueryRequestRevision, *revision), nil)
 			op.writes, op.isLong = false, q.isLong
 			ops = append(ops, op)
 		}
@@ -169,7 +169,7 @@ func (c *Client) sendQueries(ctx context.Context, mode int64, writes []Op, queri
 		}
 		*revision = cmp.Or(*revision, reply.Revision)
 		for _, each := range reply.Results[len(writes):] {
-			replies = append(replies, each.extensions.nested(fieldResponseQuery))
+			replies = append(replies, each.extensions.nested(fieldResponseOpResponseQuery))
 		}
 	}
 	return replies, nil
@@ -184,10 +184,10 @@ func readKeys(ctx context.Context, from Reader, reads ...read) ([][]KeyValue, er
 	replies, err := from.query(ctx, queries...)
 	found := make([][]KeyValue, len(replies))
 	for i, reply := range replies {
-		if reply.find(fieldPagePending) != nil {
+		if reply.find(fieldQueryResponsePendingFields) != nil {
 			return nil, errorf(ErrInvalidArgument, "a row needs the number of an insert of this transaction: read it through its table")
 		}
-		for encoded := range reply.each(fieldPageRows) {
+		for encoded := range reply.each(fieldQueryResponseRows) {
 			var kv mvccpb.KeyValue
 			if unmarshal(encoded, &kv) != nil {
 				return nil, invalidReplyError(method{path: methodTxn.path})

@@ -66,15 +66,17 @@ func (t Table[T]) RebuildIndexes(ctx context.Context, c *Client) error { return 
 
 // DropIndex removes an index, which the Table need not describe any more. The rows stay.
 func (t Table[T]) DropIndex(ctx context.Context, c *Client, index Index) error {
-	_, err := c.callFields(ctx, methodDropTable, fields{}.withText(fieldDropName, t.name).withBytes(fieldDropIndex, index.encode()))
+	request := fields{}.withText(fieldDropTableRequestName, t.name).withBytes(fieldDropTableRequestIndex, index.encode())
+	_, err := c.callFields(ctx, methodDropTable, request)
 	return err
 }
 
 func (t Table[T]) create(ctx context.Context, c *Client, revives bool) error {
 	err := checkTags(reflect.TypeFor[T](), nil)
-	request := fields{}.withText(fieldCreateName, t.name).withFlag(fieldCreateRevive, revives)
+	request := fields{}.withText(fieldCreateTableRequestName, t.name).withFlag(fieldCreateTableRequestRevive, revives)
 	for _, index := range t.indexes {
-		request, err = request.withBytes(fieldCreateIndexes, index.encode()), cmp.Or(err, t.checkFields(nil, index.fields...))
+		request = request.withBytes(fieldCreateTableRequestIndexes, index.encode())
+		err = cmp.Or(err, t.checkFields(nil, index.fields...))
 	}
 	if err != nil {
 		return err
@@ -82,7 +84,7 @@ func (t Table[T]) create(ctx context.Context, c *Client, revives bool) error {
 	reply, err := c.callFields(ctx, methodCreateTable, request)
 	// The indexes that only other programs have asked for do not matter.
 	for waiting, pauses := t.indexes, 0; err == nil && len(waiting) > 0; {
-		switch described := waiting[0].findIn(reply.nested(fieldTables)); {
+		switch described := waiting[0].findIn(reply.nested(fieldTablesResponseTables)); {
 		case described == nil:
 			slog.Warn("keel: an index was dropped: remove it from NewTable, or call RebuildIndexes", "table", t.name, "fields", waiting[0].fields)
 		case described.int(fieldIndexState) == stateFailed:
@@ -91,7 +93,7 @@ func (t Table[T]) create(ctx context.Context, c *Client, revives bool) error {
 		case described.int(fieldIndexState) == stateBuilding:
 			c.tasks.sleep(ctx, backoffAfter(pauses))
 			pauses++
-			reply, err = c.callFields(ctx, methodListTables, fields{}.withText(fieldListName, t.name))
+			reply, err = c.callFields(ctx, methodListTables, fields{}.withText(fieldListTablesRequestName, t.name))
 			continue
 		}
 		waiting = waiting[1:]
@@ -110,12 +112,12 @@ func (t Table[T]) fetchRow(ctx context.Context, from Reader, id any, names []str
 		return nil, err
 	}
 	q := read{keys: Key(t.keyOf(stored))}.query()
-	q.request += string(fields{}.withTexts(fieldQueryFields, names))
+	q.request += string(fields{}.withTexts(fieldQueryRequestFields, names))
 	replies, err := from.query(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	if replies[0].find(fieldPageRows) == nil {
+	if replies[0].find(fieldQueryResponseRows) == nil {
 		return nil, notFoundError(t.keyOf(stored))
 	}
 	return replies[0], nil
@@ -193,16 +195,17 @@ func (tx *Tx) insert(table string, op Op, keys Range) Ref {
 func (t Table[T]) opInsert(tx *Tx, id string, row T, options []PutOption) Op {
 	value, err := newDocument(tx, t.name, row)
 	err = cmp.Or(err, checkTags(reflect.TypeFor[T](), nil))
-	request := value.appendTo(fields{}.withText(fieldInsertTable, t.name).withText(fieldInsertID, id), fieldInsertValue, fieldInsertReferences)
+	request := fields{}.withText(fieldInsertRequestTable, t.name).withText(fieldInsertRequestId, id)
+	request = value.appendTo(request, fieldInsertRequestValue, fieldInsertRequestReferences)
 	switch settings := apply(putSettings{}, options); {
 	case settings.expiries > 1 || settings.lease != 0:
 		err = errorf(ErrInvalidArgument, "an insert into %q can have one TTL, and no lease", t.name)
 	case settings.ttl != nil && *settings.ttl < time.Millisecond:
 		err = tooShortError("the TTL of a row", *settings.ttl)
 	case settings.ttl != nil:
-		request = request.withInt(fieldInsertTTL, roundUp(*settings.ttl, time.Millisecond))
+		request = request.withInt(fieldInsertRequestTtlMs, roundUp(*settings.ttl, time.Millisecond))
 	}
-	return keelOp(fieldRequestInsert, request, err)
+	return keelOp(fieldRequestOpRequestInsert, request, err)
 }
 
 // An UpdateOption is one part of an update. In any order of the options, the server first checks,
@@ -234,14 +237,14 @@ func Remove(field string) UpdateOption {
 // Increment adds to an integer field, within the bounds [Min] and [Max]. A missing field counts as 0.
 func Increment(field string, delta int64, options ...AddOption) UpdateOption {
 	bounds := apply(unbounded, options)
-	add := fields{}.withText(fieldIncrementField, field).withInt(fieldIncrementDelta, delta)
+	add := fields{}.withText(fieldUpdateRequestAddField, field).withInt(fieldUpdateRequestAddDelta, delta)
 	if bounds.min != unbounded.min {
-		add = add.withInt(fieldIncrementMin, bounds.min)
+		add = add.withInt(fieldUpdateRequestAddMin, bounds.min)
 	}
 	if bounds.max != unbounded.max {
-		add = add.withInt(fieldIncrementMax, bounds.max)
+		add = add.withInt(fieldUpdateRequestAddMax, bounds.max)
 	}
-	return func(u *update) { u.added[field], u.increments = 1, u.increments.withBytes(fieldUpdateAdd, add) }
+	return func(u *update) { u.added[field], u.increments = 1, u.increments.withBytes(fieldUpdateRequestAdd, add) }
 }
 
 // Update changes some fields of a row without reading it, so it has no conflicts. The row keeps all
@@ -281,25 +284,26 @@ func (t Table[T]) UpdateAndGetTx(tx *Tx, id any, options ...UpdateOption) *Row[T
 var errRowBeforeCommit = errorf(ErrInvalidArgument, "the row of an update is not known before the commit: use it afterwards, or read it with Get")
 
 func (t Table[T]) newUpdate(storedID string) fields {
-	return fields{}.withText(fieldUpdateTable, t.name).withText(fieldUpdateID, storedID)
+	return fields{}.withText(fieldUpdateRequestTable, t.name).withText(fieldUpdateRequestId, storedID)
 }
 
 func (t Table[T]) opUpdate(tx *Tx, id any, options []UpdateOption, returnsRow bool) (op Op, storedID string) {
 	storedID, err := t.storedID(tx, id)
 	u := apply(update{expected: Fields{}, set: Fields{}, added: Fields{}}, options)
-	request := append(t.newUpdate(storedID), u.increments...).withTexts(fieldUpdateRemove, u.removed).withFlag(fieldUpdateReturnsRow, returnsRow)
+	request := append(t.newUpdate(storedID), u.increments...).withTexts(fieldUpdateRequestRemove, u.removed).
+		withFlag(fieldUpdateRequestReturnsRow, returnsRow)
 	if len(u.expected) > 0 {
 		expected, failure := newDocument(nil, t.name, u.expected)
-		request, err = request.withBytes(fieldUpdateExpected, expected.text), cmp.Or(err, failure)
+		request, err = request.withBytes(fieldUpdateRequestExpected, expected.text), cmp.Or(err, failure)
 	}
 	if len(u.set) > 0 {
 		set, failure := newDocument(tx, t.name, u.set)
-		request, err = set.appendTo(request, fieldUpdateSet, fieldUpdateReferences), cmp.Or(err, failure)
+		request, err = set.appendTo(request, fieldUpdateRequestSet, fieldUpdateRequestReferences), cmp.Or(err, failure)
 	}
 	if err == nil {
 		err = cmp.Or(t.checkFields(u.expected, u.removed...), t.checkFields(u.set), t.checkFields(u.added))
 	}
-	return keelOp(fieldRequestUpdate, request, err), storedID
+	return keelOp(fieldRequestOpRequestUpdate, request, err), storedID
 }
 
 // Modify reads a row, lets a function change it, and writes only the differences, and the fields that
@@ -320,7 +324,7 @@ func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row 
 		return err
 	}
 	base := row
-	if reply.find(fieldPagePending) != nil {
+	if reply.find(fieldQueryResponsePendingFields) != nil {
 		// No row has this number, so whatever the function leaves in such a field counts as a change.
 		base = t.rowsOf(reply, slices.Repeat([]Ref{RefTo(-1)}, len(tx.inserts)))[0].value
 	}
@@ -333,10 +337,11 @@ func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row 
 	}
 	after, err := newDocument(tx, t.name, &row)
 	if err != nil || len(after.references) > 0 || !bytes.Equal(before.text, after.text) ||
-		lacksField(reply.nested(fieldPageRows).nested(fieldRowValue), after.text) {
+		lacksField(reply.nested(fieldQueryResponseRows).nested(fieldKeyValueValue), after.text) {
 		stored, _ := t.storedID(tx, id)
-		request := after.appendTo(t.newUpdate(stored).withBytes(fieldUpdateBase, before.text), fieldUpdateSet, fieldUpdateReferences)
-		tx.write(keelOp(fieldRequestUpdate, request, err), keysOf(t.keyOf(stored)), nil)
+		request := t.newUpdate(stored).withBytes(fieldUpdateRequestBase, before.text)
+		request = after.appendTo(request, fieldUpdateRequestSet, fieldUpdateRequestReferences)
+		tx.write(keelOp(fieldRequestOpRequestUpdate, request, err), keysOf(t.keyOf(stored)), nil)
 	}
 	return err
 }

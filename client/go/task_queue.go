@@ -57,10 +57,11 @@ func (f fields) withDuration(number protowire.Number, name string, duration time
 
 // Create creates the queue, unless it exists. A program can call it at each start.
 func (q Queue[T]) Create(ctx context.Context, c *Client) error {
-	settings, err := fields{}.withInt(fieldQueueAttempts, int64(q.settings.maxAttempts)).
-		withDuration(fieldQueueBackoff, "the backoff", q.settings.backoff)
+	settings, err := fields{}.withInt(fieldQueueSettingsMaxAttempts, int64(q.settings.maxAttempts)).
+		withDuration(fieldQueueSettingsBackoffMs, "the backoff", q.settings.backoff)
 	if err == nil {
-		_, err = c.callFields(ctx, methodCreateTable, fields{}.withText(fieldCreateName, q.name).withBytes(fieldCreateQueue, settings))
+		request := fields{}.withText(fieldCreateTableRequestName, q.name).withBytes(fieldCreateTableRequestQueue, settings)
+		_, err = c.callFields(ctx, methodCreateTable, request)
 	}
 	return err
 }
@@ -84,12 +85,13 @@ func (q Queue[T]) EnqueueTx(tx *Tx, body T, options ...EnqueueOption) {
 
 func (q Queue[T]) opEnqueue(tx *Tx, body T, options []EnqueueOption) Op {
 	encoded, err := newDocument(tx, q.name, body)
-	request := encoded.appendTo(fields{}.withText(fieldEnqueueQueue, q.name), fieldEnqueueBody, fieldEnqueueReferences)
+	request := fields{}.withText(fieldEnqueueRequestQueue, q.name)
+	request = encoded.appendTo(request, fieldEnqueueRequestBody, fieldEnqueueRequestReferences)
 	// A delay is often the time until some moment, so any short one is valid.
 	if delay := apply(time.Duration(0), options); delay > 0 {
-		request = request.withInt(fieldEnqueueDelay, roundUp(delay, time.Millisecond))
+		request = request.withInt(fieldEnqueueRequestDelayMs, roundUp(delay, time.Millisecond))
 	}
-	return keelOp(fieldRequestEnqueue, request, err)
+	return keelOp(fieldRequestOpRequestEnqueue, request, err)
 }
 
 // ClaimOptions are the settings of [Queue.Claim].
@@ -124,15 +126,16 @@ func (q Queue[T]) Claim(ctx context.Context, c *Client, options ClaimOptions) (*
 }
 
 func (q Queue[T]) opClaim(duration time.Duration) Op {
-	request, err := fields{}.withText(fieldClaimQueue, q.name).withDuration(fieldClaimDuration, "the duration of a claim", duration)
-	op := keelOp(fieldRequestClaim, request, err)
+	request, err := fields{}.withText(fieldClaimRequestQueue, q.name).
+		withDuration(fieldClaimRequestDurationMs, "the duration of a claim", duration)
+	op := keelOp(fieldRequestOpRequestClaim, request, err)
 	op.isClaim = true
 	return op
 }
 
 func (q Queue[T]) claim(ctx context.Context, c *Client, op Op) (*Task[T], error) {
 	result, err := c.commitOne(ctx, op)
-	if task := result.extensions.nested(fieldResponseClaim).nested(fieldClaimedTask); task != nil {
+	if task := result.extensions.nested(fieldResponseOpResponseClaim).nested(fieldClaimResponseTask); task != nil {
 		return q.decodeTask(task)
 	}
 	return nil, err
@@ -146,8 +149,8 @@ func (q Queue[T]) awaitTask(ctx context.Context, c *Client, wait time.Duration) 
 	}
 	m := methodAwaitTask
 	m.waitsUntil = time.Now().Add(wait)
-	reply, err := c.callFields(ctx, m, fields{}.withText(fieldAwaitQueue, q.name))
-	return reply.int(fieldAwaitedIsDue) != 0, err
+	reply, err := c.callFields(ctx, m, fields{}.withText(fieldAwaitTaskRequestQueue, q.name))
+	return reply.int(fieldAwaitTaskResponseIsDue) != 0, err
 }
 
 func (q Queue[T]) decodeTask(encoded fields) (task *Task[T], err error) {
@@ -180,9 +183,9 @@ type Task[T any] struct {
 func (t *Task[T]) key() string { return t.queue + "/" + Pad(t.Number) }
 
 func (t *Task[T]) opSettle(action int64, details fields, err error) Op {
-	request := details.withText(fieldSettleQueue, t.queue).withInt(fieldSettleNumber, t.Number).
-		withInt(fieldSettleClaim, t.encoded.int(fieldTaskClaim)).withInt(fieldSettleAction, action)
-	return keelOp(fieldRequestSettle, request, err)
+	request := details.withText(fieldSettleRequestQueue, t.queue).withInt(fieldSettleRequestNumber, t.Number).
+		withInt(fieldSettleRequestClaim, t.encoded.int(fieldTaskClaim)).withInt(fieldSettleRequestAction, action)
+	return keelOp(fieldRequestOpRequestSettle, request, err)
 }
 
 // Finish deletes the task.
@@ -208,7 +211,7 @@ func (t *Task[T]) ExtendTx(tx *Tx, duration time.Duration) {
 }
 
 func (t *Task[T]) opExtend(duration time.Duration) Op {
-	details, err := fields{}.withDuration(fieldSettleDuration, "the duration of a claim", duration)
+	details, err := fields{}.withDuration(fieldSettleRequestDurationMs, "the duration of a claim", duration)
 	return t.opSettle(actionExtend, details, err)
 }
 
@@ -216,7 +219,7 @@ func (t *Task[T]) opExtend(duration time.Duration) Op {
 // instead. The task keeps the text of the cause.
 func (t *Task[T]) Fail(ctx context.Context, c *Client, cause error) (isDead bool, err error) {
 	result, err := c.commitOne(ctx, t.opFail(cause))
-	return result.extensions.nested(fieldResponseSettle).int(fieldSettledIsDead) != 0, err
+	return result.extensions.nested(fieldResponseOpResponseSettle).int(fieldSettleResponseIsDead) != 0, err
 }
 
 // FailTx is [Task.Fail] in a transaction.
@@ -225,5 +228,5 @@ func (t *Task[T]) FailTx(tx *Tx, cause error) { tx.write(t.opFail(cause), Key(t.
 func (t *Task[T]) opFail(cause error) Op {
 	text := fmt.Sprint(cause)
 	text = strings.ToValidUTF8(text[:min(len(text), taskErrorBytesMax)], "?")
-	return t.opSettle(actionFail, fields{}.withText(fieldSettleError, text), nil)
+	return t.opSettle(actionFail, fields{}.withText(fieldSettleRequestError, text), nil)
 }

@@ -147,8 +147,8 @@ func (tx *Tx) Put(key string, value any, options ...PutOption) {
 	p, err := newPut(key, value, options)
 	tx.fail(err)
 	p.keepsExpiry = !p.isSet && !p.isCreateOnly
-	kv := fields{}.withText(fieldRowKey, key).withBytes(fieldRowValue, p.value)
-	tx.replace(key, p.op(), fields{}.withBytes(fieldPageRows, kv))
+	kv := fields{}.withText(fieldKeyValueKey, key).withBytes(fieldKeyValueValue, p.value)
+	tx.replace(key, p.op(), fields{}.withBytes(fieldQueryResponseRows, kv))
 }
 
 // Delete deletes a key, if it exists.

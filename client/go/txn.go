@@ -42,11 +42,11 @@ type OpResult struct {
 }
 
 func (r OpResult) insertedNumber() int64 {
-	return r.extensions.nested(fieldResponseInsert).int(fieldInsertedNumber)
+	return r.extensions.nested(fieldResponseOpResponseInsert).int(fieldInsertResponseNumber)
 }
 
 func (r OpResult) updatedRow() []byte {
-	return r.extensions.nested(fieldResponseUpdate).nested(fieldUpdatedValue)
+	return r.extensions.nested(fieldResponseOpResponseUpdate).nested(fieldUpdateResponseValue)
 }
 
 // An Op is an operation of a [Txn].
@@ -98,14 +98,14 @@ func OpDelete(keys Range) Op {
 // OpAdd adds to a counter, as [Client.Add] does.
 func OpAdd(key string, delta int64, options ...AddOption) Op {
 	settings := apply(unbounded, options)
-	add := fields{}.withBytes(fieldAddKey, []byte(key)).withInt(fieldAddDelta, delta)
+	add := fields{}.withBytes(fieldAddRequestKey, []byte(key)).withInt(fieldAddRequestDelta, delta)
 	if settings.min != unbounded.min {
-		add = add.withInt(fieldAddMin, settings.min)
+		add = add.withInt(fieldAddRequestMin, settings.min)
 	}
 	if settings.max != unbounded.max {
-		add = add.withInt(fieldAddMax, settings.max)
+		add = add.withInt(fieldAddRequestMax, settings.max)
 	}
-	return keelOp(fieldRequestAdd, add, nil)
+	return keelOp(fieldRequestOpRequestAdd, add, nil)
 }
 
 func etcdOp(request *pb.RequestOp, t traits) Op {
@@ -128,7 +128,7 @@ func (t Txn) request() (request fields, all traits) {
 		}
 		all.add(traits{err: condition.err})
 		encoded, _ := marshal(condition.compare)
-		request = request.withBytes(fieldTxnCompare, encoded)
+		request = request.withBytes(fieldTxnRequestCompare, encoded)
 	}
 	add := func(branch protowire.Number, ops []Op) {
 		for _, op := range ops {
@@ -139,8 +139,8 @@ func (t Txn) request() (request fields, all traits) {
 			request = request.withBytes(branch, op.request)
 		}
 	}
-	add(fieldTxnSuccess, t.Then)
-	add(fieldTxnFailure, t.Else)
+	add(fieldTxnRequestSuccess, t.Then)
+	add(fieldTxnRequestFailure, t.Else)
 	return request, all
 }
 
@@ -160,7 +160,7 @@ func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
 func (c *Client) commit(ctx context.Context, txn Txn, mode int64) (TxnResult, error) {
 	request, traits := txn.request()
 	if mode != modeBranches {
-		request = request.withInt(fieldTxnMode, mode)
+		request = request.withInt(fieldTxnRequestMode, mode)
 	}
 	if traits.err != nil {
 		return TxnResult{}, traits.err
@@ -186,21 +186,21 @@ func (c *Client) commit(ctx context.Context, txn Txn, mode int64) (TxnResult, er
 
 func txnResultOf(reply fields) (TxnResult, error) {
 	header := &pb.ResponseHeader{}
-	err := unmarshal(reply.nested(fieldHeader), header)
+	err := unmarshal(reply.nested(fieldTxnResponseHeader), header)
 	result := TxnResult{
-		Succeeded: reply.int(fieldTxnSucceeded) != 0,
+		Succeeded: reply.int(fieldTxnResponseSucceeded) != 0,
 		Revision:  header.Revision,
 		ClusterID: header.ClusterId,
 		header:    header,
-		timeMs:    reply.int(fieldTxnTime),
+		timeMs:    reply.int(fieldTxnResponseTimeMs),
 	}
-	for response := range reply.each(fieldTxnResponses) {
+	for response := range reply.each(fieldTxnResponseResponses) {
 		each := OpResult{
-			Deleted:    response.nested(fieldResponseDelete).int(fieldDeleted),
-			Counter:    response.nested(fieldResponseAdd).int(fieldAddValue),
+			Deleted:    response.nested(fieldResponseOpResponseDeleteRange).int(fieldDeleteRangeResponseDeleted),
+			Counter:    response.nested(fieldResponseOpResponseAdd).int(fieldAddResponseValue),
 			extensions: response,
 		}
-		if encoded := response.nested(fieldResponseRange); encoded != nil {
+		if encoded := response.nested(fieldResponseOpResponseRange); encoded != nil {
 			var found pb.RangeResponse
 			err = cmp.Or(err, unmarshal(encoded, &found))
 			each.KeyValues = keyValuesOf(found.Kvs)

@@ -192,7 +192,7 @@ func TestAClaimThatWasSentOutlastsItsContextAndALostReply(t *testing.T) {
 		}
 		var response pb.ResponseOp
 		task := fields{}.withText(fieldTaskBody, "7")
-		fields{}.withBytes(fieldResponseClaim, fields{}.withBytes(fieldClaimedTask, task)).attachTo(&response)
+		fields{}.withBytes(fieldResponseOpResponseClaim, fields{}.withBytes(fieldClaimResponseTask, task)).attachTo(&response)
 		return stream.SendMsg(&pb.TxnResponse{Succeeded: true, Responses: []*pb.ResponseOp{&response}})
 	}}).start(t)
 	client := newClient(t, Config{Endpoints: []string{member.address}})

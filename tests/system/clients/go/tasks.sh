@@ -58,6 +58,7 @@ case $task in
     go -C "$here" build -o "$out/" ./fleet ./grpcnaming
     ;;
   check)
+    go -C "$library" run generate.go -check
     go -C "$library" test -race -count=1 ./...
     ;;
   lint)

@@ -1,93 +1,18 @@
 """Gives the advertised address of a member to another cluster, in a way that breaks no connection of the client."""
 
-import concurrent.futures
 import contextlib
-import http.client
-import http.server
 import re
-import select
-import socket
 
-import grpc
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
-from tests.support.ports import free_ports
-from tests.support.proxy import Proxy, start_thread
 from tests.support.settings import program_path
+from tests.system.clients.balancer import BalancedCluster
 from tests.system.clients.direct import Gateway
 from tests.system.clients.drivers import REPLY_TIMEOUT_S, CallError, fails
 
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
-
-
-class Forwarder(http.server.BaseHTTPRequestHandler):
-    """Passes a connection of HTTP/2 to the balancer's server for gRPC, and each request of HTTP/1.1 to its target."""
-
-    protocol_version = "HTTP/1.1"
-
-    def handle(self):
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            if self.request.recv(3, socket.MSG_PEEK | socket.MSG_WAITALL) != b"PRI":
-                return super().handle()
-            with socket.create_connection(self.server.grpc_address.split(":")) as inner:
-                inner.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                while data := (ready := select.select([inner, self.request], [], [])[0][0]).recv(1 << 16):
-                    (self.request if ready is inner else inner).sendall(data)
-
-    def do_POST(self):
-        with contextlib.closing(http.client.HTTPConnection(self.server.balancer.target.endpoint)) as inner:
-            inner.request("POST", self.path, self.rfile.read(int(self.headers["content-length"])), dict(self.headers))
-            response = inner.getresponse()
-            head = f"HTTP/1.1 {response.status} -\r\ncontent-type: {response.getheader('content-type')}\r\ntransfer-encoding: chunked\r\n\r\n"
-            self.wfile.write(head.encode())
-            while data := response.read1():
-                self.wfile.write(b"%x\r\n%b\r\n" % (len(data), data))
-            self.wfile.write(b"0\r\n\r\n")
-
-
-class Balancer(grpc.GenericRpcHandler):
-    """Forwards each new call to the member `target`. A broken connection would make the client check its members."""
-
-    def __init__(self, stack, target):
-        self.target = target
-        address = f"127.0.0.1:{free_ports(1)[0]}"
-        self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(32), handlers=[self])
-        self._server.add_insecure_port(address)
-        self._server.start()
-        stack.callback(self._server.stop, None)
-        front = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Forwarder))
-        front.balancer, front.grpc_address = self, address
-        front.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        start_thread(front.serve_forever, 0.05)
-        stack.callback(front.shutdown)
-        self.proxy = stack.enter_context(Proxy(f"127.0.0.1:{front.server_port}"))
-        self.endpoint = self.proxy.endpoint
-
-    def service(self, handler_call_details):
-        def forward(requests, context):
-            with grpc.insecure_channel(self.target.endpoint) as channel:
-                replies = channel.stream_stream(handler_call_details.method)(requests, metadata=context.invocation_metadata())
-                context.add_callback(replies.cancel)
-                try:
-                    yield from replies
-                except grpc.RpcError as error:
-                    context.set_code(error.code())
-                    context.set_details(error.details())
-
-        return grpc.stream_stream_rpc_method_handler(forward)
-
-
-class BalancedCluster(Cluster):
-    """Each member advertises the address of a balancer."""
-
-    def start(self):
-        self.balancers = {member: Balancer(self.cleanup, member) for member in self.members}
-        for member, balancer in self.balancers.items():
-            member.start(advertise_client_urls=f"http://{balancer.endpoint}")
-        self.wait_healthy()
-
 
 pytestmark = pytest.mark.cluster(make=BalancedCluster, nodes=2, extra=[STEADY_LEADER])
 

@@ -31,7 +31,11 @@ class Gateway:
         self.headers = {}
 
     def post(self, path, **fields):
-        request = urllib.request.Request(f"http://{self.endpoint}/v3/{path}", json.dumps(fields).encode(), self.headers)
+        return self.call(f"v3/{path}", **fields)
+
+    def call(self, path, **fields):
+        headers = {**self.headers, "Content-Type": "application/json"}
+        request = urllib.request.Request(f"http://{self.endpoint}/{path}", json.dumps(fields).encode(), headers)
         with urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S) as reply:
             return json.load(reply)
 
@@ -66,6 +70,9 @@ class Gateway:
 
     def revoke(self, lease):
         self.post("lease/revoke", ID=str(lease))
+
+    def fence(self, step="FENCE_READS_AND_WRITES"):
+        self.call("keel.api.Standby/Fence", fence=step, target_id=1)
 
     def seconds_left(self, lease):
         return int(self.post("lease/timetolive", ID=str(lease)).get("TTL", 0))

@@ -40,6 +40,7 @@ class CallError(Exception):
         super().__init__(f"{request['op']} failed with {reply['error']}: {reply.get('message')}")
         self.kind = reply["error"]
         self.message = reply.get("message", "")
+        self.details = {name: reply[name] for name in ("reason", "key", "index") if reply.get(name)}
 
 
 def in_language(name, *more, slow=False):
@@ -261,13 +262,15 @@ def await_reply(future, what="a request"):
 
 
 @contextlib.contextmanager
-def fails(*kinds, saying=""):
-    """The block must raise a library's error of one of these kinds, with this text in its message, in any case."""
+def fails(*kinds, saying="", **details):
+    """The block must raise a library's error of one of these kinds, with these details, and with this text in its message, in any case."""
     try:
         yield
     except CallError as error:
         if error.kind not in kinds or saying.lower() not in error.message.lower():
             raise AssertionError(f"want {' or '.join(kinds)} with {saying!r} in its message, but {error}") from error
+        if not details.items() <= error.details.items():
+            raise AssertionError(f"want the details {details}, but {error} has {error.details}") from error
     else:
         raise AssertionError(f"want the error {' or '.join(kinds)}, but there was none")
 

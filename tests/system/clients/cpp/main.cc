@@ -1,5 +1,7 @@
 // The driver of libkeel for the suite of all clients (tests/system/clients/README.md). Each request
 // runs on a thread of its own.
+#include <keel/asio.h>
+
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
@@ -113,6 +115,15 @@ Json Create(const std::shared_ptr<Object>& object, const std::string& op, const 
   return Json::object();
 }
 
+Json DestroyDuringPut(const Json& request) {
+  Status status;
+  Client(OptionsOf(request)).Put("k", "v", [&](const Result<PutResult>& put) {
+    status = put.status();
+  });
+  Unwrap(status);
+  return Json::object();
+}
+
 class Driver {
  public:
   void Serve(const Json& request) {
@@ -134,6 +145,7 @@ class Driver {
       const std::filesystem::directory_iterator tasks("/proc/self/task");
       return {{"tasks", std::distance(begin(tasks), end(tasks))}};
     }
+    if (op == "destroy_during_put") return DestroyDuringPut(request);
     if (op == "close" || op == "alive" || op == "proclaim" || op == "current" ||
         op == "instances" || op == "pick") {
       return RunOnObject(op, request);

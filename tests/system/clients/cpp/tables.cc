@@ -65,6 +65,9 @@ class ProgramRun {
         update = update.Remove(field);
       VisitFields(step, "set",
                   [&](const auto& field, const auto& value) { update = update.Set(field, value); });
+      VisitFields(step, "expect", [&](const auto& field, const auto& value) {
+        update = update.Expect(field, value);
+      });
       for (const auto& [field, delta] : step.value("add", std::map<std::string, int64_t>())) {
         update = update.Add(field, delta);
       }
@@ -187,6 +190,13 @@ std::optional<Json> RunOnTable(const Kv& kv, const std::string& op, const Json& 
   if (op == "order") return PlaceOrder(kv, Table<Order>(table), request);
   if (op == "insert") {
     return Json{{"number", Unwrap(Table<Order>(table).Insert(kv, request.get<Order>()))}};
+  }
+  if (op == "finish_twice") {
+    const Queue<Shipment> queue(request.at("queue").get<std::string>());
+    const ClaimedTask<Shipment> task = Unwrap(queue.Claim(kv)).value();
+    Unwrap(queue.Finish(kv, task));
+    Unwrap(queue.Finish(kv, task));
+    return Json::object();
   }
   if (op != "modify") return std::nullopt;
   Unwrap(Table<Narrow>(table).Modify(kv, request.at("row").get<int64_t>(), [&](Narrow& row) {

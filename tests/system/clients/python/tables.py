@@ -96,7 +96,8 @@ async def run_program(txn, program):
             inserts.append(txn.insert(table, convert(read, step["row"]), id=id))
         elif do == "update":
             changes = {"remove": step.get("remove") or (), "add": step.get("add")}
-            txn.update(table, id, set=convert(read, step.get("set")), **changes)
+            changes |= {"set": convert(read, step.get("set")), "expect": step.get("expect")}
+            txn.update(table, id, **changes)
         elif do == "delete_row":
             txn.delete_row(table, id)
         elif do == "get_row":
@@ -116,6 +117,12 @@ async def run_program(txn, program):
 async def op_steps(client, request):
     function = for_client(lambda txn: run_program(txn, request["program"]))
     return {"results": await wait(client.transact(function))}
+
+
+async def op_finish_twice(client, request):
+    task = await wait(client.claim(keel.Queue(request["queue"], Shipment)))
+    await wait(client.finish(task))
+    await wait(client.finish(task))
 
 
 async def op_work(client, request):

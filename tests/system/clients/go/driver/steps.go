@@ -20,6 +20,7 @@ type instruction struct {
 	Reverse            bool
 	ID                 any
 	Row, Set, Equal    object
+	Expect             object
 	Remove, Fields     []string
 	Add                map[string]int64
 	OrderBy            string `json:"order_by"`
@@ -130,6 +131,9 @@ func (p *programRun) execute(ctx context.Context, in instruction) (any, error) {
 func (p *programRun) updateOptions(in instruction) (options []keel.UpdateOption) {
 	for name, value := range in.Set {
 		options = append(options, keel.Set(name, p.resolve(value)))
+	}
+	for name, value := range in.Expect {
+		options = append(options, keel.Expect(name, p.resolve(value)))
 	}
 	for _, name := range in.Remove {
 		options = append(options, keel.Remove(name))

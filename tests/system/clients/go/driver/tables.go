@@ -58,6 +58,17 @@ func modify(client *keel.Client, r *request) (object, error) {
 	})
 }
 
+func finishTwice(client *keel.Client, r *request) (object, error) {
+	task, err := keel.NewQueue[shipment](r.Queue).Claim(background, client, keel.ClaimOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if err := task.Finish(background, client); err != nil {
+		return nil, err
+	}
+	return nil, task.Finish(background, client)
+}
+
 func work(client *keel.Client, r *request) (object, error) {
 	ctx, stop := context.WithCancel(background)
 	running := stream{cancel: stop, done: make(chan struct{})}

@@ -153,6 +153,7 @@ public final class Driver {
       case "steps" -> Program.run(client, request);
       case "insert" -> Tables.insert(client, request);
       case "order" -> Tables.order(client, request);
+      case "finish_twice" -> Tables.finishTwice(client, request);
       case "modify" -> Tables.modify(client, request);
       case "leader" -> Wire.showValue(client.leader(Wire.key(request.get("election"))));
       default -> hold(client, request);

@@ -98,6 +98,9 @@ final class Program {
     for (var field : toFields(step.path("set")).entrySet()) {
       update = update.set(field.getKey(), field.getValue());
     }
+    for (var field : toFields(step.path("expect")).entrySet()) {
+      update = update.expect(field.getKey(), field.getValue());
+    }
     for (String field : toNames(step.path("remove"))) {
       update = update.remove(field);
     }

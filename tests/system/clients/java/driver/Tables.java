@@ -5,6 +5,7 @@ import keel.client.KeelClient;
 import keel.client.Query;
 import keel.client.Reference;
 import keel.client.Table;
+import keel.client.Task;
 import keel.client.TaskQueue;
 import keel.client.Update;
 import keel.client.Workers;
@@ -51,6 +52,13 @@ final class Tables {
             new Narrow(
                 row.count() + 1,
                 request.has("city") ? new Address(request.get("city").asText()) : row.address()));
+    return Wire.object();
+  }
+
+  static ObjectNode finishTwice(KeelClient client, JsonNode request) {
+    Task<Shipment> task = client.claim(queue(request), Duration.ZERO).orElseThrow();
+    client.finish(task);
+    client.finish(task);
     return Wire.object();
   }
 

@@ -116,10 +116,10 @@ class Cluster:
     def _create(self, command):
         try:
             return self.keelctl(*command)
-        except ShopError as error:
-            if "already exists" not in str(error):
+        except ShopError:
+            if command[1] != "add":
                 raise
-            return True
+            return self.keelctl(command[0], "get", command[2])  # An earlier attempt may have added it.
 
     def client_flags(self, user):
         folder = self.shop.certificates

@@ -9,6 +9,9 @@ import urllib.request
 from tests.support.cluster import CALL_TIMEOUT_S, Cluster
 from tests.support.proxy import Proxy
 
+# The values of keel.api.FenceStep.
+FENCE_NONE, FENCE_WRITES, FENCE_READS_AND_WRITES = range(3)
+
 
 def to_bytes(text):
     return text if isinstance(text, bytes) else text.encode()
@@ -31,11 +34,7 @@ class Gateway:
         self.headers = {}
 
     def post(self, path, **fields):
-        return self.call(f"v3/{path}", **fields)
-
-    def call(self, path, **fields):
-        headers = {**self.headers, "Content-Type": "application/json"}
-        request = urllib.request.Request(f"http://{self.endpoint}/{path}", json.dumps(fields).encode(), headers)
+        request = urllib.request.Request(f"http://{self.endpoint}/v3/{path}", json.dumps(fields).encode(), self.headers)
         with urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S) as reply:
             return json.load(reply)
 
@@ -71,8 +70,11 @@ class Gateway:
     def revoke(self, lease):
         self.post("lease/revoke", ID=str(lease))
 
-    def fence(self, step="FENCE_READS_AND_WRITES"):
-        self.call("keel.api.Standby/Fence", fence=step, target_id=1)
+    def fence(self, step):
+        """The method has no form in JSON, so this encodes a FenceRequest, with the target 1."""
+        headers = {**self.headers, "Content-Type": "application/proto"}
+        request = urllib.request.Request(f"http://{self.endpoint}/keel.api.Standby/Fence", bytes([8, step, 16, 1]), headers)
+        urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S).close()
 
     def seconds_left(self, lease):
         return int(self.post("lease/timetolive", ID=str(lease)).get("TTL", 0))

@@ -15,7 +15,7 @@ from tests.support.settings import ROOT, program_path
 from tests.support.tls_cluster import Authority, TlsCluster
 from tests.system.clients.abilities import step
 from tests.system.clients.balancer import BalancedCluster, Balancer, Refusal
-from tests.system.clients.direct import Gateway, key_range
+from tests.system.clients.direct import FENCE_NONE, FENCE_READS_AND_WRITES, FENCE_WRITES, Gateway, key_range
 from tests.system.clients.drivers import REPLY_TIMEOUT_S, CallError, fails, for_each, new_name, open_clients
 from tests.system.clients.live.permissions_test import add_user
 from tests.system.clients.restore_test import keelctl
@@ -198,12 +198,12 @@ class Provocations:
             self.check("read_only", "put", {"key": "k", "value": "v"})
 
     def fenced(self):
-        for fence in "FENCE_WRITES", "FENCE_READS_AND_WRITES":
+        for fence in FENCE_WRITES, FENCE_READS_AND_WRITES:
             try:
                 self.gateway.fence(fence)
                 self.check("fenced", "put", {"key": "k", "value": "v"})
             finally:
-                self.gateway.fence("FENCE_NONE")
+                self.gateway.fence(FENCE_NONE)
 
     def unsupported(self):
         with Cluster(program_path("etcd"), nodes=1) as etcd:

@@ -198,12 +198,12 @@ class Provocations:
             self.check("read_only", "put", {"key": "k", "value": "v"})
 
     def fenced(self):
-        for fence in FENCE_WRITES, FENCE_READS_AND_WRITES:
-            try:
+        try:
+            for fence in FENCE_WRITES, FENCE_READS_AND_WRITES:
                 self.gateway.fence(fence)
                 self.check("fenced", "put", {"key": "k", "value": "v"})
-            finally:
-                self.gateway.fence(FENCE_NONE)
+        finally:
+            self.gateway.fence(FENCE_NONE)
 
     def unsupported(self):
         with Cluster(program_path("etcd"), nodes=1) as etcd:

@@ -9,7 +9,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_CLIENT, STEADY_LEADER, Cluster
 from tests.support.proxy import Proxy
 from tests.support.settings import program_path
-from tests.system.clients.direct import FENCE_NONE, FENCE_READS_AND_WRITES, Gateway
+from tests.system.clients.direct import FENCE_NONE, FENCE_READS_AND_WRITES, FENCE_WRITES, Gateway
 from tests.system.clients.drivers import fails, for_each, new_name
 from tests.system.clients.live.permissions_test import add_user
 
@@ -35,6 +35,7 @@ class Clusters:
         return self.old.run_client(program_path("keelctl"), *PATIENT_CLIENT, *self.flags, *words, endpoints=endpoints)
 
     def fence(self):
+        self.old_gateway.fence(FENCE_WRITES)
         self.old_gateway.fence(FENCE_READS_AND_WRITES)
         for member in self.old.members:
             wait_for("the member has applied the fence", lambda: member.fetch("/readyz")[0] == 503)

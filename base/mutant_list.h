@@ -7,7 +7,7 @@
 // Each line is X(name, effect of the bug).
 #define KEEL_MUTANT_LIST(X)                                                                      \
   X(kCanary, "a leader commits every entry on its own disk")                                     \
-  X(kTermAndVoteApart1, "the term is persisted in one write and the vote in the next")           \
+  X(kTermAndVoteApart1, "the write of a new term leaves out the vote")                           \
   X(kVoteErasedOnStepDown2, "stepping down forgets the vote of the term")                        \
   X(kAckBeforeFsync3, "a leader counts and applies entries that its disk has not confirmed")     \
   X(kEmptyAppendAcks4, "an empty append is acknowledged before the log is durable")              \
@@ -22,7 +22,7 @@
   X(kConfigAtApply13, "votes are counted by the applied config, replicas by the appended one")   \
   X(kIgnoresUncommittedConfig14, "a new leader ignores a config that it has not committed")      \
   X(kNoAutoLeave15, "no leader ever leaves a joint config")                                      \
-  X(kLeaderOutsideCounts16, "a leader outside the config counts itself")                         \
+  X(kLeaderOutsideCounts16, "a leader outside the config counts itself in place of a voter")     \
   X(kJointNoSelfVote17, "a candidate in a joint config does not vote for itself")                \
   X(kRecoveredJoint18, "a joint config of an earlier term is never finished")                    \
   X(kStepsDownInJoint19, "a removed leader steps down before the joint config is left")          \
@@ -61,7 +61,6 @@
   X(kCurrentUnsynced46, "CURRENT is renamed without a sync of its directory")                    \
   X(kTornTailKept46, "a torn tail is left for LevelDB to read")                                  \
   X(kAppliedApart40, "the applied index is written after the data, not in the same batch")       \
-  X(kCompactionLowersRevision41, "a restart derives the revision from the compacted keys")       \
   X(kRetryTwice47, "a command of a session is applied as often as it is sent")                   \
   X(kRepliesToClone, "a call gets the stored reply of another call with the same sequence")      \
   X(kRefusesOldestWrite, "a full session also refuses the write whose end would free it")        \
@@ -84,7 +83,6 @@
   X(kPointerBeforeValue, "a pointer reaches the disk before its value is synced")                \
   X(kLinkUnsynced, "a pointer reaches the disk before the name of its file")                     \
   X(kCollectsOpenFile, "a value file is collected while it still gets values")                   \
-  X(kHistoryIsGarbage, "a value file is freed although an old version lives in it")              \
   X(kDeletesBeforeSync, "a value file is deleted before the moved pointers are durable")         \
   X(kDeletesFileInUse, "a value file is deleted while a read or a snapshot uses it")             \
   X(kMoveUndoesCompaction, "moving a value brings back a version that a compaction has removed") \
@@ -96,7 +94,7 @@
   X(kUniqueIgnoresOwnRows, "two rows of one transaction get the same value in a unique index")   \
   X(kDigestIgnoresChanges, "the digest of a query does not change with its rows")                \
   X(kLostClaimFinishes, "a worker settles a task that another one has claimed since")            \
-  X(kAddRepeated132, "a session does not keep the outcome of an Add, so a retry adds again")     \
+  X(kAddRepeated132, "a session does not keep the outcome of a transaction, so it adds again")   \
   X(kKeyExpiresEarly133, "an expiry also deletes the keys that are due within two seconds")      \
   X(kLeaseEndsEarly, "a lease is revoked after two thirds of its time to live")
 
@@ -109,7 +107,6 @@
   X(kForwardedAgain58, "a forwarded proposal is forwarded again after a leader change")            \
   X(kForwardAcceptedTwice58, "a forwarded proposal that the network duplicates is accepted twice") \
   X(kRetriesFailedSync60, "a sync that failed because the disk was full is retried")               \
-  X(kSliceOutlivesFrame69, "received entries point into a buffer that the next frame overwrites")  \
   X(kRenewalWaitsForApply72, "a lease expires while its renewal waits for the apply role")         \
   X(kRefusedRevokeForgotten74, "a revocation that the store has refused counts as a success")      \
   X(kSkipsNewerEntries87, "a member goes on after an entry of a version that it does not support") \

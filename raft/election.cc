@@ -288,7 +288,11 @@ void Raft::RecordBallot(NodeId voter, bool granted) {
 }
 
 void Raft::CountBallots() {
-  const VoteResult verdict = CountVotes(VotingConfig(), [this](NodeId voter) {
+  // Elections and commits use the same config, the last one in the log.
+  const Config& voters = KEEL_MUTANT(kConfigAtApply13)
+                             ? *configs_.At(std::max(applied_, log_.base().index))
+                             : config();
+  const VoteResult verdict = CountVotes(voters, [this](NodeId voter) {
     for (const RecordedBallot& ballot : campaign_.ballots) {
       if (ballot.voter == voter) return ballot.granted ? Ballot::kYes : Ballot::kNo;
     }

@@ -67,6 +67,8 @@ bool Raft::AcceptEntries(const AppendRequest& append) {
       keeps_all = false;
       continue;
     }
+    if (KEEL_MUTANT(kDelayedAppendTruncates10) && entry.index < log_.last().index)
+      TruncateLog(entry.index.Next());
     if (entry.index <= log_.last().index) {
       if (log_.Matches({entry.index, entry.term})) {
         keeps_all = false;
@@ -87,11 +89,6 @@ bool Raft::AcceptEntries(const AppendRequest& append) {
       configs_.Append(entry.index, std::move(members));
       trace_("uses the config ", config(), " of entry ", entry.index);
     }
-  }
-  const Index last_sent = append.prev.index + append.entries.size();
-  if (KEEL_MUTANT(kDelayedAppendTruncates10) && last_sent < log_.last().index &&
-      last_sent >= commit_ && !append.entries.empty()) {
-    TruncateLog(last_sent.Next());
   }
   return true;
 }
@@ -150,12 +147,8 @@ void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& inst
   if (!AcceptLeader(message)) return;
   const Position& last = install.meta.last;
   if (HasForgottenItsVote(*install.meta.config)) return Drop(message, "it lost its directory");
-  if (KEEL_MUTANT(kTwoQuickSnapshots35) && IsInstalling() && last.index > commit_) {
-    return Send(
-        message.from,
-        AppendReply{
-            .success = true, .health = health(), .boot = options_.boot, .match = last.index});
-  }
+  if (KEEL_MUTANT(kTwoQuickSnapshots35) && IsInstalling())
+    return Acknowledge(message.from, last.index, /*entries_came=*/true);
   const bool is_saved = last.index < unsaved_from_;
   // The new state must not be older than the one that clients may have seen.
   const bool is_recent = last.index >= delivered_ || KEEL_MUTANT(kRebuildGoesBack);

@@ -190,21 +190,15 @@ Index Raft::MajorityMatch() const {
   const Index own = KEEL_MUTANT(kAckBeforeFsync3) ? log_.last().index : durability_.index();
   const auto match_of = [&](NodeId voter) -> uint64_t {
     if (voter == id()) return own.value();
+    if (KEEL_MUTANT(kLeaderOutsideCounts16) && !config().IsVoter(id()) && voter == peers_.back().id)
+      return own.value();
     const Progress* peer = Peer(voter);
     return peer == nullptr ? 0 : peer->CountedMatch().value();
   };
   if (KEEL_MUTANT(kCanary)) return durability_.index();
-  if (KEEL_MUTANT(kLeaderOutsideCounts16) && !config().IsVoter(id())) {
-    // This mutant needs one acknowledgement fewer, because the leader counts itself as part of the
-    // majority.
-    std::vector<uint64_t> values{own.value()};
-    for (const Member& member : config().members()) {
-      if (member.votes) values.push_back(match_of(member.id));
-    }
-    std::sort(values.rbegin(), values.rend());
-    return Index(values[(values.size() - 1) / 2]);
-  }
-  return Index(MajorityValue(CountingConfig(), match_of));
+  if (KEEL_MUTANT(kIgnoresUncommittedConfig14) && configs_.current_index() < term_start_)
+    return Index(MajorityValue(*configs_.At(commit_), match_of));
+  return Index(MajorityValue(config(), match_of));
 }
 
 void Raft::MaybeCommit() {

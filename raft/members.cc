@@ -9,20 +9,6 @@
 
 namespace keel::raft {
 
-// Elections and commits use the same config, the last one in the log. VotingConfig and
-// CountingConfig return it in ordinary builds; they differ only in mutants.
-const Config& Raft::VotingConfig() const {
-  if (KEEL_MUTANT(kConfigAtApply13)) return *configs_.At(std::max(applied_, log_.base().index));
-  return config();
-}
-
-const Config& Raft::CountingConfig() const {
-  if (KEEL_MUTANT(kIgnoresUncommittedConfig14) && configs_.current_index() < term_start_) {
-    return *configs_.At(commit_);
-  }
-  return config();
-}
-
 void Raft::OnChangeConfig(const ChangeConfig& change) {
   ConfigChangeResult result{
       .change = change.change, .refusal = CheckConfigChange(change), .term = term()};
@@ -93,11 +79,8 @@ void Raft::OnConfigAppended() {
   }
   peers_ = std::move(next);
   commit_may_move_ = true;
-  const Member* self = config().Find(id());
-  const bool leaves = self == nullptr || !self->votes;
-  if (KEEL_MUTANT(kRemovedLeaderWedges20) && config().IsJoint() && leaves) {
+  if (KEEL_MUTANT(kRemovedLeaderWedges20) && config().IsJoint() && !config().Find(id())->votes)
     resign_at_finish_ = true;
-  }
 }
 
 // Called when the config in force is committed. The leader then leaves a joint config, and a
@@ -108,11 +91,8 @@ void Raft::OnConfigCommitted() {
     return;
   }
   const Member* self = config().Find(id());
-  if (config().IsJoint()) {
-    if (KEEL_MUTANT(kStepsDownInJoint19) && (self == nullptr || !self->votes)) {
-      resign_at_finish_ = true;
-      return;
-    }
+  const bool leaves = self == nullptr || !self->votes;
+  if (config().IsJoint() && !(KEEL_MUTANT(kStepsDownInJoint19) && leaves)) {
     if (KEEL_MUTANT(kNoAutoLeave15)) return;
     if (KEEL_MUTANT(kRecoveredJoint18) && configs_.current_index() < term_start_) return;
     // A new leader also finishes a change that another leader began (etcd 12136, camunda 60086).
@@ -120,7 +100,7 @@ void Raft::OnConfigCommitted() {
     return;
   }
   // The leader has completed its own removal and may step down only now (cockroach 105578).
-  if (self == nullptr || !self->IsVoter()) resign_at_finish_ = true;
+  if (leaves) resign_at_finish_ = true;
 }
 
 bool Raft::IsCaughtUp(NodeId learner) const {

@@ -328,16 +328,10 @@ void Raft::FillPersist() {
   Persist& persist = out_->persist;
   const bool has_entries = log_.last().index >= unsaved_from_;
   if (!vote_unsaved_ && !has_entries && !install_.unsaved.has_value()) return;
-  Vote durable_vote = vote_;
-  bool vote_follows = false;
-  if (KEEL_MUTANT(kTermAndVoteApart1) && !vote_.candidate.IsNone() &&
-      durability_.vote().term != vote_.term && vote_unsaved_) {
-    durable_vote.candidate = NodeId();
-    vote_follows = true;
-  }
-  persist.id = durability_.Issue(now_, durable_vote, log_.last().index);
-  if (vote_unsaved_) persist.vote = durable_vote;
-  vote_unsaved_ = vote_follows;
+  persist.id = durability_.Issue(now_, vote_, log_.last().index);
+  if (std::exchange(vote_unsaved_, false)) persist.vote = vote_;
+  if (KEEL_MUTANT(kTermAndVoteApart1) && durability_.vote().term != term())
+    persist.vote = Vote{term()};
   if (install_.unsaved.has_value()) {
     persist.snapshot = std::exchange(install_.unsaved, std::nullopt);
     persist.keeps_log = install_.keeps_log;

@@ -206,8 +206,6 @@ class Raft {
   void OnConfigCommitted();
   void PromoteLearners();
   [[nodiscard]] bool IsCaughtUp(NodeId id) const;
-  [[nodiscard]] const Config& VotingConfig() const;
-  [[nodiscard]] const Config& CountingConfig() const;
 
   // ---- reads.cc ----
   void OnReadRequest(const ReadRequest& request);

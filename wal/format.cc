@@ -129,11 +129,9 @@ std::optional<Record> DecodeRecord(std::string_view bytes, Chain* chain) {
   if (size == 0 || size != bytes.size()) return std::nullopt;
   const uint64_t stored = DecodeFixed64(bytes.data());
   uint64_t checksum = Checksum(bytes.substr(8), chain->checksum);
-  bool is_ours = DecodeFixed64(bytes.data() + 8) == chain->incarnation;
-  if (KEEL_MUTANT(kWalStaleRecords55)) {
-    checksum = Checksum(bytes.substr(16));
-    is_ours = true;
-  }
+  if (KEEL_MUTANT(kWalStaleRecords55)) checksum = Checksum(bytes.substr(16));
+  const bool is_ours =
+      DecodeFixed64(bytes.data() + 8) == chain->incarnation || KEEL_MUTANT(kWalStaleRecords55);
   if (!is_ours || stored != checksum) return std::nullopt;
   Record record;
   record.type = static_cast<RecordType>(bytes[20]);

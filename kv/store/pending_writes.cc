@@ -323,16 +323,9 @@ Status PendingWrites::Write() {
   batch_.Append(other_records_);
   other_records_.Clear();
   times_.Flush(parts_.state->revision, &batch_);
-  if (!KEEL_MUTANT(kAppliedApart40)) {
-    batch_.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
-  }
-  KEEL_RETURN_IF_ERROR(WriteRecords(parts_.state->applied));
-  if (KEEL_MUTANT(kAppliedApart40)) {
-    WriteBatch late;
-    late.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
-    KEEL_RETURN_IF_ERROR(parts_.engine->Write(late, parts_.state->applied));
-  }
-  return Status::Ok();
+  if (KEEL_MUTANT(kAppliedApart40)) KEEL_RETURN_IF_ERROR(WriteRecords(Index()));
+  batch_.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
+  return WriteRecords(parts_.state->applied);
 }
 
 void PendingWrites::ClearWritten() {

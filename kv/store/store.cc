@@ -87,16 +87,6 @@ Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
 Status Store::Load() {
   KEEL_RETURN_IF_ERROR(UndoUnfinishedCommand(options_.engine, state_.revision));
   KEEL_RETURN_IF_ERROR(key_map_.Load(state_));
-  if (KEEL_MUTANT(kCompactionLowersRevision41)) {
-    const auto iterator = options_.engine->Iterate({});
-    const std::string family = layout::Prefix(Family::kRevisions);
-    state_.revision = Revision(1);
-    for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
-         iterator->Next()) {
-      uint32_t sub = 0;
-      (void)ParseRevisionKey(iterator->key(), &state_.revision, &sub);
-    }
-  }
   KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get()));
   // A new store, or one from a snapshot, lacks records at which searches end.
   for (const Family family : {Family::kDataEnd, Family::kSentinel}) {
@@ -261,16 +251,8 @@ Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& comman
   if (admission.refused != KvError::kNone) return Outcome{.error = admission.refused};
   KEEL_ASSIGN_OR_RETURN(Outcome outcome, CheckAndApply(entry, command));
   if (command.is_trial && outcome.error == KvError::kOverBudget) return outcome;
-  if (KEEL_MUTANT(kAddRepeated132)) {
-    const auto* txn = std::get_if<TxnOp>(&command.operation);
-    bool computes = false;
-    const auto note = [&](const RequestOp& op) {
-      computes |=
-          std::holds_alternative<AddOp>(op) || FindRowAccess(op).value_or(RowAccess()).writes;
-    };
-    if (txn != nullptr) ForEachOperation(*txn, note);
-    if (computes) return outcome;
-  }
+  if (KEEL_MUTANT(kAddRepeated132) && std::holds_alternative<TxnOp>(command.operation))
+    return outcome;
   outcome.revision = state_.revision;
   // The few bytes of a delete must not store a large reply on a full disk.
   if (IsFull() && outcome.error == KvError::kNone &&

@@ -108,17 +108,12 @@ Status ValueCollector::Continue(size_t records_max) {
 
 Result<bool> ValueCollector::Measure(size_t records_max) {
   const uint64_t end = measured_records_ + records_max;
-  std::string newer_key;
   std::set<uint64_t> open_files;
   return VisitVersions(
       engine_->Iterate({.fill_cache = false}).get(), &next_key_,
       [&] { return measured_records_ == end; },
       [&](std::string_view key, const DataRecord& record) {
         ++measured_records_;
-        if (KEEL_MUTANT(kHistoryIsGarbage)) {
-          const std::string_view prefix = key.substr(0, key.size() - sizeof(uint64_t));
-          if (std::exchange(newer_key, prefix) == prefix) return Status();
-        }
         const uint64_t number = record.pointer.file;
         if (!record.has_pointer() || open_files.contains(number)) return Status();
         const auto found = files_.find(number);

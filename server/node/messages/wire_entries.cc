@@ -8,7 +8,6 @@
 #include <variant>
 
 #include "base/coding.h"
-#include "base/mutant.h"
 #include "server/node/messages/wire.h"
 
 namespace keel::node {
@@ -184,13 +183,6 @@ void WriteAppendFields(const raft::AppendRequest& append, const EncodedEntries& 
   out.Varint(4, append.is_commit_notice ? 1 : 0);
 }
 
-// For a mutant. The buffer never moves, so its stale slices have wrong bytes but valid addresses.
-std::string_view CopyToReusedBuffer(const Payload& frame) {
-  static char buffer[1 << 16];
-  if (frame.size() > sizeof(buffer)) return frame.view();
-  return {buffer, frame.view().copy(buffer, frame.size())};
-}
-
 // `bytes` is a part of `frame`.
 bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::AppendRequest* append) {
   FieldReader in(bytes);
@@ -238,7 +230,7 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, EncodedEntries*
 }
 
 std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame) {
-  FieldReader in(KEEL_MUTANT(kSliceOutlivesFrame69) ? CopyToReusedBuffer(frame) : frame.view());
+  FieldReader in(frame.view());
   if (in.Varint(1) != kPeerFormat) return std::nullopt;
   FieldReader fields(in.Bytes(3).value_or(""));
   const NodeId from(fields.Fixed64(1));

@@ -140,31 +140,6 @@ std::string AppliedHunt() {
   return {};
 }
 
-std::string RevisionHunt() {
-  StoreWorld world;
-  world.Put("a", "1");
-  world.Apply(DeleteRangeOp{.keys = PrefixRange("a")});
-  world.Put("b", "1");
-  world.Apply(DeleteRangeOp{.keys = PrefixRange("b")});
-  world.Apply(CompactOp{.revision = Revision(5)});
-  Compactor compactor(&world.engine());
-  // Even if compaction removes the records of the newest revision, the store must keep the revision
-  // number.
-  WriteBatch batch;
-  const auto iterator = world.engine().Iterate({});
-  const std::string family = layout::Prefix(Family::kRevisions);
-  for (iterator->Seek(family); iterator->Valid() && iterator->key().starts_with(family);
-       iterator->Next()) {
-    batch.Delete(iterator->key());
-  }
-  if (!compactor.Step(Revision(5), 100).ok() || !world.engine().Write(batch, Index()).ok()) {
-    return "compaction failed";
-  }
-  const Revision before = world.store().state().revision;
-  world.Restart();
-  return world.store().state().revision < before ? "the revision went back" : "";
-}
-
 std::string StaleRevokeHunt() {
   StoreWorld world;
   world.Apply(LeaseGrantOp{.id = LeaseId(1), .ttl_s = 60});
@@ -391,7 +366,6 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kCurrentUnsynced46, "kCurrentUnsynced46", [] { return EngineHunt(true); }},
       {Mutant::kTornTailKept46, "kTornTailKept46", engine},
       {Mutant::kAppliedApart40, "kAppliedApart40", AppliedHunt},
-      {Mutant::kCompactionLowersRevision41, "kCompactionLowersRevision41", RevisionHunt},
       {Mutant::kRetryTwice47, "kRetryTwice47", RetryHunt},
       {Mutant::kRepliesToClone, "kRepliesToClone", CloneHunt},
       {Mutant::kRefusesOldestWrite, "kRefusesOldestWrite", FullSessionHunt},
@@ -414,7 +388,6 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kPointerBeforeValue, "kPointerBeforeValue", [] { return PointerHunt(false); }},
       {Mutant::kLinkUnsynced, "kLinkUnsynced", [] { return PointerHunt(true); }},
       {Mutant::kCollectsOpenFile, "kCollectsOpenFile", level},
-      {Mutant::kHistoryIsGarbage, "kHistoryIsGarbage", level},
       {Mutant::kDeletesBeforeSync, "kDeletesBeforeSync", level},
       {Mutant::kDeletesFileInUse, "kDeletesFileInUse", level},
       {Mutant::kMoveUndoesCompaction, "kMoveUndoesCompaction", level},

@@ -156,6 +156,22 @@ TEST(Store, ChainHashDiffersForDifferentLogs) {
 }
 
 // etcd's compacted revision starts at -1, so a compaction at revision 0 succeeds once.
+// etcd 17780.
+TEST(Store, TheRevisionOutlastsTheRecordsThatACompactionRemoves) {
+  StoreWorld world;
+  world.Put("a", "1");
+  world.Apply(DeleteRangeOp{.keys = PrefixRange("a")});
+  world.Apply(CompactOp{.revision = Revision(3)});
+  WriteBatch batch;
+  const std::string family = layout::Prefix(Family::kRevisions);
+  const auto at = world.engine().Iterate({});
+  for (at->Seek(family); at->Valid() && at->key().starts_with(family); at->Next())
+    batch.Delete(at->key());
+  ASSERT_TRUE(world.engine().Write(batch, Index()).ok());
+  world.Restart();
+  EXPECT_EQ(world.store().state().revision, Revision(3));
+}
+
 TEST(Store, EmptyStoreAcceptsOneCompactionAtRevisionZero) {
   StoreWorld world;
   EXPECT_EQ(world.Apply(CompactOp{.revision = Revision(2)}).error, KvError::kFutureRevision);

@@ -11,14 +11,15 @@ namespace keel::kv {
 namespace {
 
 constexpr size_t kDeadRangeOverheadBytes = 128;
-// Beyond this size, the shortest of a few ranges is forgotten.
+// Beyond this size, the shortest of a few ranges is forgotten. Looking at a few saves a second
+// index of the ranges by their length.
 constexpr size_t kDeadRangesBytesMax = size_t{16} << 20;
 constexpr int kEvictionCandidates = 16;
 // An estimate is at most this many times `records_min`. A split halves it, so a part without any
 // records is noticed after a few splits.
 constexpr uint64_t kEstimateFactorMax = 128;
 // The remembered deletions take this many bytes times the square of `records_min`: 1 MiB by
-// default.
+// default, and so little with the sizes of tests that a few keys make the list overflow.
 constexpr size_t kDeletionBytesFactor = size_t{1} << 10;
 
 size_t SharedBytes(std::string_view a, std::string_view b) {
@@ -67,12 +68,16 @@ std::vector<DeadRanges::Split> DeadRanges::Update(std::span<const EventView> eve
   return doubtful;
 }
 
+// Only LevelDB knows on which side of the new key the records lie, and a search for each new key
+// would slow down writes. So each part gets half of the estimate, and the caller counts the records
+// only once that half is too small.
 void DeadRanges::AddCreation(const std::string& key, std::vector<Split>* doubtful) {
   const auto found = FindFrom(key);
   if (found == ranges_.end() || found->first >= key) return;
   Range whole = Extract(found);
   const uint64_t half = whole.records / 2;
   if (half < records_min_) {
+    // Keys that are created in order resemble the last one. A wrong guess only slows the count.
     const bool follows = SharedBytes(key, whole.keys.after) >= SharedBytes(key, whole.keys.before);
     doubtful->push_back(follows ? Split{whole.keys.after, key} : Split{key, whole.keys.after});
   }
@@ -81,6 +86,8 @@ void DeadRanges::AddCreation(const std::string& key, std::vector<Split>* doubtfu
   LimitMemory();
 }
 
+// If the key was all that separated two ranges, they become one. The key leaves two records, its
+// last version and its deletion.
 void DeadRanges::AddDeletion(std::string key, Revision revision) {
   const auto upper = ranges_.find(key);
   if (upper != ranges_.end() && upper != ranges_.begin() &&
@@ -120,6 +127,7 @@ void DeadRanges::Remove(std::string_view after) {
   if (const auto found = ranges_.find(after); found != ranges_.end()) Extract(found);
 }
 
+// Goes round all ranges. The position is a key, so it outlasts the range at which it was.
 DeadRanges::Map::const_iterator DeadRanges::TakeTurn() {
   auto next = ranges_.upper_bound(turn_);
   if (next == ranges_.end()) next = ranges_.begin();
@@ -201,6 +209,7 @@ DeadRanges::Reader::Reader(const DeadRanges* ranges, const RecordRange* keys, Re
                            Direction direction)
     : ranges_(*ranges), keys_(*keys), at_(at), is_forward_(direction == Direction::kForward) {}
 
+// Looks ahead to the next range, so that the steps before it need no lock.
 void DeadRanges::Reader::FindNextJump(const std::string& key) {
   has_jump_ = true;
   from_ = to_ = is_forward_ ? keys_.before : keys_.after;
@@ -214,6 +223,9 @@ void DeadRanges::Reader::FindNextJump(const std::string& key) {
   from_ = is_forward_ ? std::max(after, key) : std::min(entry.before, key);
   to_ = is_forward_ ? entry.before : after;
   if (entry.since <= at_ || KEEL_MUTANT(kDeadRangeHidesOldKey)) return;
+  // The range is newer than the reader's revision, so it may hide keys that the reader must see.
+  // The jump ends at the nearest key that was deleted since; if those are forgotten, there is no
+  // jump.
   if (at_ < ranges_.known_after_) {
     from_ = to_;
     return;

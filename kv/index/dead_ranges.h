@@ -1,9 +1,12 @@
 // The ranges in which all keys are deleted, so that a reader can jump over them. Without them, each
 // read of the head of a queue would pass all finished items, and LevelDB's tombstones of them.
 //
-// A range lies between two keys, which do not belong to it. No key inside it exists at its revision
-// `since` or at any later one. All keys here have the form of layout::DataPrefix. Forgetting a
-// range only costs time.
+// A range lies between two keys, which do not belong to it. All keys here have the form of
+// layout::DataPrefix. Results depend on one invariant: no key inside a range exists at its revision
+// `since` or at any later one. So a new key splits its range before any view shows the key.
+//
+// Everything else only decides which ranges are worth their memory, because a range that is
+// forgotten costs time and nothing else. docs/design/growth.md compares this with simpler designs.
 //
 // Only the KeyMap changes the ranges, on the apply role. Any thread may read them.
 #pragma once
@@ -41,7 +44,8 @@ class DeadRanges {
     uint64_t records = 0;  // an estimate of the records that a jump saves
   };
 
-  // `revision` is that of the store. A range is kept if it has `records_min` records.
+  // `revision` is that of the store. A range is kept if it has `records_min` records, because a
+  // jump is a search in LevelDB, which is slower than a few steps.
   DeadRanges(Revision revision, uint64_t records_min)
       : records_min_(records_min), known_after_(revision) {}
 
@@ -126,8 +130,9 @@ class DeadRanges {
   Map ranges_ KEEL_GUARDED_BY(mutex_);  // by their lower bound; they do not overlap
   size_t size_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   std::string turn_ KEEL_GUARDED_BY(mutex_);
-  // All deletions after `known_after_`, the oldest first. With them, a reader can use the ranges
-  // that are newer than its revision.
+  // All deletions after `known_after_`, the oldest first. The range before the head of a busy queue
+  // grows with each deletion, so it is newer than almost every view. With this list, a reader of
+  // such a view still jumps, and stops only at the keys that were deleted after its revision.
   std::deque<std::pair<Revision, std::string>> deletions_ KEEL_GUARDED_BY(mutex_);
   size_t deletions_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
   uint64_t deletions_ever_ KEEL_GUARDED_BY(mutex_) = 0;

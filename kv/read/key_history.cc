@@ -11,12 +11,15 @@ namespace keel::kv {
 
 namespace {
 
-// One step may read as many entries of the index as all earlier ones, within these bounds.
+// One step may read as many entries of the index as all earlier ones, within these bounds. The
+// first steps are small so that the other search soon gets its turn, and none delays other reads.
 constexpr size_t kWindowEntriesMin = 64;
 constexpr size_t kWindowEntriesMax = 4096;
+// A page ends after this many bytes, so that large values do not make a huge reply.
 constexpr size_t kHistoryPageBytes = size_t{1} << 20;
-// Values that are cut must be read whole.
+// A value that is cut must still be read whole, so the bytes that are read have their own limit.
 constexpr size_t kHistoryReadBytes = size_t{32} << 20;
+// Step() reports its work in bytes, like all scans. A record needs a search, and an entry a step.
 constexpr size_t kRecordWorkBytes = 128;
 constexpr size_t kEntryWorkBytes = 16;
 
@@ -63,6 +66,7 @@ Result<size_t> ChangePageReader::Step() {
   // Every page must advance, or the list would never end.
   const bool may_search_index =
       index_entries_ < options_.index_entries_max || !(options_.start < searched_);
+  // The search that has done less goes next. For one key, the index is never the cheaper one.
   const bool prefers_keys = options_.keys.IsSingle() || records_ < index_entries_;
   if (records_ < options_.records_max && (prefers_keys || !may_search_index))
     return SearchNextKey();
@@ -113,6 +117,7 @@ Result<size_t> ChangePageReader::SearchNextKey() {
   prefix_ = layout::DataPrefix(key);
   const size_t records_before = records_++;
   std::optional<Revision> at = SeekVersion(iterator_.get(), prefix_, options_.start.revision);
+  // Versions come newest first, so after one that is too old for the page, all are.
   while (at.has_value() && *at > options_.after &&
          !(IsFull() && *at < found_.rbegin()->first.revision)) {
     DataRecord record;
@@ -125,10 +130,13 @@ Result<size_t> ChangePageReader::SearchNextKey() {
   return (records_ - records_before) * (kRecordWorkBytes + key.size());
 }
 
-// Each revision is listed forwards, so the search goes back in windows of revisions. If a window
-// has too many entries, the next step tries a smaller one, down to a part of one revision.
+// The index can only be read forwards, so the search goes back in windows of revisions. A revision
+// has from one to millions of changes, so the window adapts: it doubles while it has few entries.
+// If it has too many, its newest ones are unread, so the next step tries a smaller one, down to a
+// part of one revision.
 Result<size_t> ChangePageReader::SearchNextWindow() {
   const Revision last = searched_.revision;
+  // The compactor has moved older changes into the queue. No window lies in both places.
   const bool is_queued = last <= options_.extent.queued;
   const Revision after =
       is_queued ? options_.after : std::max(options_.after, options_.extent.queued);
@@ -255,6 +263,8 @@ Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& exte
   KEEL_ASSIGN_OR_RETURN(const Revision recent, FindRevisionAt(view, oldest, time_ms, span));
   if (!recent.IsNone()) return ReadStateAt(view, recent);
   if (extent.queue == 0) return HistoryStart();
+  // The queue has only the revisions that changed its prefix, so each probe finds the next of
+  // those.
   const auto iterator = view.Iterate(/*fill_cache=*/false);
   HistoryStart earlier = extent.start;
   for (Revision later = extent.queued.Next(); later > earlier.revision.Next();) {

@@ -2,9 +2,12 @@
 //
 // There are two searches. One reads the versions of the keys, which is cheap for a small range. The
 // other goes back through the revision index, and then through the queue of the kept prefix, which
-// is cheap for a range with recent changes. They take turns until one has found the page, so a page
-// costs a small multiple of the cheaper one. One thread at a time uses a reader, and the view must
-// outlive it.
+// is cheap for a range with recent changes. Nothing tells in advance which is cheaper, so they take
+// turns until one has found the page. docs/design/growth.md gives the alternatives.
+//
+// Both put what they find into one sorted set. A change in it belongs on the page only once no
+// newer one can be missing: after the last key, or when the search of the index has passed it.
+// Values are read only then. One thread at a time uses a reader, and the view must outlive it.
 #pragma once
 
 #include <cstddef>
@@ -104,7 +107,8 @@ class ChangePageReader {
   std::string prefix_ = bounds_.after;  // of the last key that was searched
   ValueReader values_;
   Phase phase_ = Phase::kSearch;
-  // The keys of the first changes that were found: one more than a page takes.
+  // The keys of the first changes that were found: one more than a page takes, because the
+  // next page starts there.
   std::map<ChangePosition, std::string> found_;
   ChangePosition searched_;  // every change before this position has been considered
   uint64_t window_revisions_ = 4;

@@ -92,4 +92,5 @@ keel_protos(api DEPS grpc_api errors_api PROTOS
 add_custom_target(generated_headers
   DEPENDS errors_api_headers peer_api_headers otlp_api_headers grpc_api_headers api_headers)
 
+add_subdirectory(errors)
 add_subdirectory(releases)

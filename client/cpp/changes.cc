@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "api/errors/list.h"
 #include "keel/kv.h"
 
 namespace keel {
@@ -94,8 +95,7 @@ bool MayHaveRun(const Status& status) {
 }
 
 bool IsRowRefused(const Status& status) {
-  return status.code() == Code::kAlreadyExists ||
-         status.message().find("the value does not fit its table") != std::string_view::npos;
+  return ErrorKindOf(status) == ErrorKind::kAlreadyExists || HasReason(status, ApiError::kBadRow);
 }
 
 Status ConflictError() { return Aborted("another client has changed keys since they were read"); }

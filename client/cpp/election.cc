@@ -2,6 +2,7 @@
 
 #include <thread>
 
+#include "api/errors/list.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/home_cluster.h"
@@ -58,7 +59,7 @@ Operation Elections::StartLeader(std::string request,
   // The server reports "nobody is elected" as an error; the caller gets an empty result.
   Done<Result<std::optional<KeyValue>>> then =
       [queue = to.name(), done = std::move(done)](Result<std::optional<KeyValue>> answer) mutable {
-        const bool has_no_leader = answer.status().message() == "election: no leader";
+        const bool has_no_leader = HasReason(answer.status(), ApiError::kElectionNoLeader);
         if (has_no_leader) return done(std::optional<KeyValue>());
         if (!answer.ok()) return done(ExplainQueueDenial(answer.status(), queue));
         done(std::move(answer));

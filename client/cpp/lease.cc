@@ -100,9 +100,11 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
       if (const Status changed = home.CheckLease(answer->header); !changed.ok())
         return Lose(changed);
     }
-    if (answer.ok() ? answer->ttl.count() <= 0 : answer.status().code() == Code::kNotFound) {
+    if (answer.ok() ? answer->ttl.count() <= 0
+                    : ErrorKindOf(answer.status()) == ErrorKind::kLeaseNotFound) {
       gone = true;
-      return Lose(NotFound("the lease has expired or was revoked"));
+      return Lose(
+          WithKind(NotFound("the lease has expired or was revoked"), ErrorKind::kLeaseNotFound));
     }
     if (!answer.ok()) {
       last_failure = answer.status();

@@ -74,7 +74,8 @@ class RawStream::State::Observer final : public net::CallObserver {
     state_->full = false;
     state_->changed.NotifyAll();
   }
-  void OnDone(const Status& status, const net::Metadata& trailers) override {
+  void OnDone(const Status& end, const net::Metadata& trailers) override {
+    const Status status = RecognizeEtcdError(end);
     if (state_->stream.endpoint != nullptr) {
       state_->core->OnStreamEnd(state_->stream.endpoint, status,
                                 trailers.Find(net::kNeverSent).has_value());

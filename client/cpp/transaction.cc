@@ -6,6 +6,7 @@
 #include <chrono>
 #include <random>
 
+#include "api/errors/list.h"
 #include "base/prng.h"
 #include "client/cpp/core/steps.h"
 #include "client/cpp/core/workspace.h"
@@ -46,11 +47,10 @@ struct Transaction::State {
   [[nodiscard]] Status TimeoutError() const {
     std::string words =
         "the transaction did not finish within " + std::to_string(view().timeout.count()) + " ms";
-    if (conflicts > 0) {
-      words += ", after " + std::to_string(conflicts) +
-               " conflicts with other clients: read fewer keys, or use Add() for counters";
-    }
-    return DeadlineExceeded(std::move(words));
+    if (conflicts == 0) return DeadlineExceeded(std::move(words));
+    words += ", after " + std::to_string(conflicts) +
+             " conflicts with other clients: read fewer keys, or use Add() for counters";
+    return WithKind(DeadlineExceeded(std::move(words)), ErrorKind::kConflict);
   }
 
   // While an operation runs, the state belongs to the I/O thread. Any other use fails the
@@ -106,12 +106,12 @@ struct Transaction::State {
 
   void OnReply(bool is_preview, const Result<TxnResult>& reply) {
     const Status status = reply.status();
-    // Apart from a counter's, this error means that the revision was compacted or rolled back.
-    if (is_preview && status.code() == Code::kOutOfRange &&
-        ErrorKindOf(status) != ErrorKind::kOutOfRange) {
+    // The revision was compacted, or a restore has rolled it back.
+    if (is_preview &&
+        (HasReason(status, ApiError::kCompacted) || HasReason(status, ApiError::kFutureRevision))) {
       return NoteConflict("the revision of the transaction's reads is gone: try again");
     }
-    if (IsTooLarge(status) && !IsOutcomeUnknown(status)) {
+    if (IsTooLarge(status)) {
       return Fail(status.WithContext("the transaction reads or writes too much: split it"));
     }
     if (!status.ok()) return Fail(status);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "api/errors/errors.h"
 #include "kv/command/codec.h"
 #include "kv/command/table_codec.h"
 
@@ -13,8 +14,8 @@ bool operator==(const TxnResult& a, const TxnResult& b) {
 
 namespace {
 constexpr uint8_t kOutcomeFormat = 1;
-#define KEEL_KV_ERROR_VALUE(name, number, code, text) KvError::name,
-constexpr KvError kErrorGreatest = std::max({KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_VALUE)});
+#define KEEL_KV_ERROR_VALUE(name, ...) KvError::name,
+constexpr KvError kErrorGreatest = std::max({KEEL_STORE_ERROR_LIST(KEEL_KV_ERROR_VALUE)});
 #undef KEEL_KV_ERROR_VALUE
 }  // namespace
 
@@ -50,6 +51,7 @@ template <class Codec>
 void Visit(Codec& a, Is<RefusedKey> auto& v) {
   a(v.key);
   a(v.details);
+  a(v.index);
 }
 
 template <class Codec>
@@ -83,10 +85,9 @@ void Visit(Codec& a, Is<Outcome> auto& v) {
 }
 
 Outcome RefuseForKey(KvError error, std::string_view key, std::string_view details) {
-  constexpr size_t kRefusedKeyBytesMax = 256;
   return {
       .error = error,
-      .answer = RefusedKey{std::string(key.substr(0, kRefusedKeyBytesMax)), std::string(details)}};
+      .answer = RefusedKey{std::string(key.substr(0, kErrorKeyBytesMax)), std::string(details)}};
 }
 
 std::string EncodeOutcome(const Outcome& outcome) {

@@ -56,6 +56,7 @@ struct LeaseResult {
 struct RefusedKey {
   std::string key;  // the beginning of a long one
   std::string details = {};
+  std::string index = {};  // the fields of a violated unique index, separated by commas
   friend bool operator==(const RefusedKey&, const RefusedKey&) = default;
 };
 

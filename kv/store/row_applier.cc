@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "base/numbers.h"
+#include "base/text.h"
 #include "kv/command/counter.h"
 
 namespace keel::kv {
@@ -326,7 +327,11 @@ Status RowApplier::CheckUnique(const std::string& key, const NewEntry& entry) {
   while (!is_taken && stored->Next())
     is_taken = !removed_.contains(stored->key()) && !plan_.keys().IsDeleted(row_of(stored->key()));
   // The caller may not be allowed to read the other row, so it is not named.
-  if (is_taken) Refuse(RowRefusal{KvError::kNotUnique, entry.index->NameFields()}, row_of(key));
+  if (is_taken) {
+    Outcome refusal = RefuseForKey(KvError::kNotUnique, row_of(key), entry.index->NameFields());
+    std::get<RefusedKey>(refusal.answer).index = Join(entry.index->shape.fields, ",");
+    plan_.Refuse(std::move(refusal));
+  }
   return stored->status();
 }
 

@@ -138,8 +138,10 @@ void Http2Session::Receive(std::string_view bytes, uint64_t now_us) {
   keepalive_.OnReceived(now_us);
   if (!is_server() && !codec_.settings_received()) {
     // nghttp2 would report only that the SETTINGS are missing.
-    if (const std::optional<std::string_view> reason = DecodeRefusal(bytes)) {
-      return codec_.GiveUp(kRefusedByServer, ToPrintable(*reason, reason->size()));
+    if (const std::optional<Refusal> refusal = DecodeRefusal(bytes)) {
+      const bool needs_tls = refusal->kind == Refusal::Kind::kNeedsTls;
+      return codec_.GiveUp(needs_tls ? kRefusedWithoutTls : kRefusedByServer,
+                           ToPrintable(refusal->reason, refusal->reason.size()));
     }
   }
   codec_.Receive(bytes, now_us);

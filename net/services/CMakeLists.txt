@@ -1,2 +1,2 @@
-# The services that every gRPC server has. This is the only part of net/ that uses Protobuf.
+# The services that every gRPC server has.
 keel_library(net_services DEPS net api MUTANTS)

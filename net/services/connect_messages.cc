@@ -1,8 +1,10 @@
 #include "net/services/connect_messages.h"
 
+#include "api/keel/errors.pb.h"
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "base/text.h"
+#include "net/rpc/error_details.h"
 #include "net/services/json_messages.h"
 
 namespace keel::net {
@@ -28,7 +30,8 @@ std::string DescribeFailure(const Status& failure) {
                      (is_cancelled ? "canceled" : LowerCase(CodeName(failure.code()))) +
                      R"(","message":)";
   AppendJsonString(&text, failure.message(), JsonEscapes::kInvalidUtf8);
-  return text + "}";
+  return text + R"(,"details":[{"type":")" + std::string(kDetailsType) + R"(","value":")" +
+         EncodeBase64(ToMessage(failure).SerializeAsString()) + R"("}]})";
 }
 
 }  // namespace

@@ -12,9 +12,11 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/list.h"
 #include "api/keel/http.pb.h"
 #include "base/check.h"
 #include "base/result.h"
+#include "net/rpc/error_details.h"
 #include "net/services/connect_messages.h"
 #include "net/services/json_messages.h"
 
@@ -212,8 +214,7 @@ class HttpGateway::Core final : private CallSink {
       if (request.size() > bytes_max) {
         const std::string sizes =
             std::to_string(request.size()) + " vs. " + std::to_string(bytes_max);
-        return Finish(
-            id, {.status = ResourceExhausted("received message larger than max (" + sizes + ")")});
+        return Finish(id, {.status = StatusOf(ApiError::kMessageTooLarge, " (" + sizes + ")")});
       }
       if (call->counts != nullptr) options_.counts->Receive(call->counts, request.size());
     }
@@ -339,8 +340,10 @@ class HttpGateway::Core final : private CallSink {
     }
     Close(id, call, status.code());
     const GatewayRoute& route = call->route;
+    const bool has_details = !status.ok() && WantsErrorDetails(route.path, call->metadata);
     if (!status.ok() && !call->has_head && !(route.is_connect && route.is_stream))
-      return Respond(id, route.is_connect ? ConnectError(status) : ErrorResponse(status));
+      return Respond(id,
+                     route.is_connect ? ConnectError(status) : ErrorResponse(status, has_details));
     if (!call->is_streamed()) {
       if (has_message) call->reply = std::move(ending.message);
       return Convert(id, call);
@@ -348,7 +351,7 @@ class HttpGateway::Core final : private CallSink {
     // The end of a stream cannot wait for room. A reply that lacks parts is cut short.
     std::string last = has_message ? route.Frame(ending.message.view()) : std::string();
     if (route.is_connect && route.is_stream) last += ConnectEnd(status);
-    if (!route.is_connect && !status.ok()) last = StreamError(status);
+    if (!route.is_connect && !status.ok()) last = StreamError(status, has_details);
     if (!call->has_head)
       return Respond(id, {.content_type = route.content_type, .body = std::move(last)});
     call->http.End(last);
@@ -477,7 +480,8 @@ void HttpGateway::AddTo(HttpTable* pages, Form form) {
     const HttpHandler handler = alive_.Guard([this, route, pages](HttpCall call,
                                                                   const HttpRequest& request) {
       const Status allowed = CheckOrigin(pages->access(), request.headers);
-      if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
+      if (!allowed.ok())
+        return call.Respond(route.is_connect ? ConnectError(allowed) : ErrorResponse(allowed));
       if (route.is_connect && request.headers.Find("content-type") != route.content_type) {
         return call.Respond(
             {.status = 415, .body = "want the content type " + std::string(route.content_type)});

@@ -10,8 +10,10 @@
 #include <memory>
 #include <utility>
 
+#include "api/keel/errors.pb.h"
 #include "base/bytes.h"
 #include "base/text.h"
+#include "net/rpc/error_details.h"
 
 namespace keel::net {
 
@@ -84,6 +86,25 @@ std::string QuotedMessage(const Status& failure) {
   std::string quoted;
   AppendJsonString(&quoted, failure.message(), JsonEscapes::kInvalidUtf8);
   return quoted;
+}
+
+// Returns the field `details` after a comma, in the form that google.rpc.Status has in JSON.
+std::string DetailsField(const Status& failure) {
+  const api::ErrorDetails details = ToMessage(failure);
+  std::string text = R"(,"details":[{"@type":"type.googleapis.com/)" + std::string(kDetailsType) +
+                     R"(","kind":")" + api::ErrorDetails::Kind_Name(details.kind()) +
+                     R"(","retry":")" + api::ErrorDetails::Retry_Name(details.retry()) +
+                     R"(","effect":")" + api::ErrorDetails::Effect_Name(details.effect()) + '"';
+  const auto add = [&text](std::string_view name, std::string_view value) {
+    if (value.empty()) return;
+    text.append(",\"").append(name).append("\":");
+    AppendJsonString(&text, value, JsonEscapes::kInvalidUtf8);
+  };
+  add("reason", details.reason());
+  add("explanation", details.explanation());
+  add("key", EncodePaddedBase64(details.key()));
+  add("index", details.index());
+  return text + "}]";
 }
 
 // ---- requests ----
@@ -221,19 +242,20 @@ std::string StreamResult(const Descriptor* type, std::string_view message) {
 }
 
 // Older gateways say "error" and newer ones "message"; clients look for either.
-HttpResponse ErrorResponse(const Status& failure) {
+HttpResponse ErrorResponse(const Status& failure, bool has_details) {
   const std::string text = QuotedMessage(failure);
   return {.status = HttpStatusOf(failure.code()),
           .content_type = kJsonType,
           .body = R"({"error":)" + text + R"(,"code":)" +
-                  std::to_string(static_cast<int>(failure.code())) + R"(,"message":)" + text + "}"};
+                  std::to_string(static_cast<int>(failure.code())) + R"(,"message":)" + text +
+                  (has_details ? DetailsField(failure) : "") + "}"};
 }
 
-std::string StreamError(const Status& failure) {
+std::string StreamError(const Status& failure, bool has_details) {
   const std::string code = std::to_string(static_cast<int>(failure.code()));
   return R"({"error":{"code":)" + code + R"(,"grpc_code":)" + code + R"(,"http_code":)" +
          std::to_string(HttpStatusOf(failure.code())) + R"(,"message":)" + QuotedMessage(failure) +
-         "}}\n";
+         (has_details ? DetailsField(failure) : "") + "}}\n";
 }
 
 }  // namespace keel::net

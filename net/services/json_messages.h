@@ -35,11 +35,11 @@ enum class JsonSize : uint8_t { kTiny, kSmall, kLarge };
 // These make the whole response to a unary call.
 [[nodiscard]] HttpResponse JsonResponse(const google::protobuf::Descriptor* type,
                                         std::string_view message);
-[[nodiscard]] HttpResponse ErrorResponse(const Status& failure);
+[[nodiscard]] HttpResponse ErrorResponse(const Status& failure, bool has_details = false);
 
 // These make one line of a streamed response.
 [[nodiscard]] std::string StreamResult(const google::protobuf::Descriptor* type,
                                        std::string_view message);
-[[nodiscard]] std::string StreamError(const Status& failure);
+[[nodiscard]] std::string StreamError(const Status& failure, bool has_details = false);
 
 }  // namespace keel::net

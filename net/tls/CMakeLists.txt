@@ -1,3 +1,3 @@
 # TLS as a ByteStream that wraps another ByteStream. OpenSSL is private to the .cc files.
 find_package(OpenSSL REQUIRED)
-keel_library(net_tls DEPS base LINKS OpenSSL::SSL OpenSSL::Crypto MUTANTS)
+keel_library(net_tls DEPS base errors LINKS OpenSSL::SSL OpenSSL::Crypto MUTANTS)

@@ -5,8 +5,10 @@
 
 #include <array>
 #include <ctime>
+#include <utility>
 #include <vector>
 
+#include "api/errors/errors.h"
 #include "net/tls/peer_certificate.h"
 
 namespace keel::net::tls {
@@ -27,32 +29,39 @@ std::string Joined(const std::vector<std::string>& names) {
   return text.empty() ? "no host" : text;
 }
 
+// The settings of the two sides do not fit each other, so a retry would fail in the same way.
+Status Mismatch(std::string text, std::string_view reason = {}) {
+  return WithKind(Unavailable(std::move(text)), ErrorKind::kTls, reason);
+}
+
 // Explains an alert, with which the other side refused this side.
-std::string ExplainAlert(int alert, const std::string& other, const std::string& self) {
+Status ExplainAlert(int alert, const std::string& other, const std::string& self) {
   const std::string refused = "the " + other + " refused the certificate of this " + self + ": ";
   switch (alert) {
     case SSL_AD_UNKNOWN_CA:
-      return refused + "it does not trust the CA that signed it";
+      return Mismatch(refused + "it does not trust the CA that signed it");
     case SSL_AD_CERTIFICATE_EXPIRED:
-      return refused + "it has expired";
+      return Mismatch(refused + "it has expired");
     case SSL_AD_CERTIFICATE_REVOKED:
-      return refused + "it was revoked";
+      return Mismatch(refused + "it was revoked");
     case SSL_AD_BAD_CERTIFICATE:
     case SSL_AD_UNSUPPORTED_CERTIFICATE:
     case SSL_AD_CERTIFICATE_UNKNOWN:
     case SSL_AD_ACCESS_DENIED:
-      return refused + "its CA, its names or its purpose do not fit";
+      return Mismatch(refused + "its CA, its names or its purpose do not fit");
     case SSL_AD_CERTIFICATE_REQUIRED:
-      return "the " + other + " requires a certificate, and this " + self + " has none";
+      return Mismatch("the " + other + " requires a certificate, and this " + self + " has none");
     case SSL_AD_NO_APPLICATION_PROTOCOL:
-      return "the " + other +
-             " speaks another protocol on this port (ALPN): clients must use the client port, and "
-             "members the peer port";
+      return Unavailable(
+          "the " + other +
+          " speaks another protocol on this port (ALPN): clients must use the client port, and "
+          "members the peer port");
     case SSL_AD_PROTOCOL_VERSION:
     case SSL_AD_HANDSHAKE_FAILURE:
-      return "the " + other + " shares no TLS version or cipher suite with this " + self;
+      return Mismatch("the " + other + " shares no TLS version or cipher suite with this " + self);
     default:
-      return "the " + other + " ended the connection: " + SSL_alert_desc_string_long(alert);
+      return Unavailable("the " + other +
+                         " ended the connection: " + SSL_alert_desc_string_long(alert));
   }
 }
 
@@ -75,7 +84,7 @@ std::string SubjectOf(X509* certificate) {
   return size == 0 ? "without a name" : std::string(bytes, static_cast<size_t>(size));
 }
 
-std::string ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_server) {
+Status ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_server) {
   X509* const leaf = X509_STORE_CTX_get0_cert(verification);
   X509* failing = X509_STORE_CTX_get_current_cert(verification);
   if (failing == nullptr) failing = leaf;
@@ -85,60 +94,62 @@ std::string ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_serv
       failing == leaf ? "" : "is signed by " + SubjectOf(failing) + ", which ";
   switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return text + of_ca + "expired on " + TimeText(X509_get0_notAfter(failing));
+      return Mismatch(text + of_ca + "expired on " + TimeText(X509_get0_notAfter(failing)));
     case X509_V_ERR_CERT_NOT_YET_VALID:
-      return text + of_ca + "is valid only from " + TimeText(X509_get0_notBefore(failing)) +
-             " on: check the clocks";
+      return Mismatch(text + of_ca + "is valid only from " +
+                      TimeText(X509_get0_notBefore(failing)) + " on: check the clocks");
     case X509_V_ERR_APPLICATION_VERIFICATION:
-      return text + "has several common names: issue one with a single name";
+      return Mismatch(text + "has several common names: issue one with a single name");
     case X509_V_ERR_CERT_REVOKED:
-      return text + "was revoked";
+      return Mismatch(text + "was revoked");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-      return text + "is signed by no trusted CA";
+      return Mismatch(text + "is signed by no trusted CA", kUntrustedCa);
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-      return text + "is for another host: it is valid for " + Joined(PeerCertificate(leaf).Hosts());
+      return Mismatch(text + "is for another host: it is valid for " +
+                      Joined(PeerCertificate(leaf).Hosts()));
     case X509_V_ERR_INVALID_PURPOSE:
-      return text + "is not for a " + (by_server ? "client" : "server") +
-             ": its extended key usage lacks " + (by_server ? "clientAuth" : "serverAuth");
+      return Mismatch(text + "is not for a " + (by_server ? "client" : "server") +
+                      ": its extended key usage lacks " +
+                      (by_server ? "clientAuth" : "serverAuth"));
     case X509_V_ERR_CERT_REJECTED:
-      return text + "has none of the names that are allowed here";
+      return Mismatch(text + "has none of the names that are allowed here");
     default:
-      return text + "is not valid: " + X509_verify_cert_error_string(error);
+      return Mismatch(text + "is not valid: " + X509_verify_cert_error_string(error));
   }
 }
 
-std::string ExplainFailure(unsigned long error, bool at_server) {
+Status ExplainFailure(unsigned long error, bool at_server) {
   const std::string other = at_server ? "client" : "server";
   const std::string self = at_server ? "server" : "client";
   const int reason = ERR_GET_REASON(error);
-  if (ERR_GET_LIB(error) != ERR_LIB_SSL) return TakeError("the TLS connection failed");
+  if (ERR_GET_LIB(error) != ERR_LIB_SSL) return Unavailable(TakeError("the TLS connection failed"));
   if (reason > SSL_AD_REASON_OFFSET) {
     return ExplainAlert(reason - SSL_AD_REASON_OFFSET, other, self);
   }
   switch (reason) {
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-      return "the client has shown no certificate, and this port requires one";
+      return Mismatch("the client has shown no certificate, and this port requires one");
     case SSL_R_NO_APPLICATION_PROTOCOL:
-      return "the " + other + " speaks another protocol than this port does (ALPN)";
+      return Unavailable("the " + other + " speaks another protocol than this port does (ALPN)");
     case SSL_R_NO_SHARED_CIPHER:
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW:
     case SSL_R_VERSION_TOO_HIGH:
     case SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM:
-      return "the " + other + " shares no TLS version or cipher suite with this " + self;
+      return Mismatch("the " + other + " shares no TLS version or cipher suite with this " + self);
     case SSL_R_WRONG_VERSION_NUMBER:
     case SSL_R_PACKET_LENGTH_TOO_LONG:
     case SSL_R_HTTP_REQUEST:
-      return "the " + other + " does not speak TLS on this port" +
-             (at_server ? "" : ": use http:// instead of https://");
+      return Mismatch("the " + other + " does not speak TLS on this port" +
+                      (at_server ? "" : ": use http:// instead of https://"));
     default:
-      return "the TLS connection failed: " + TakeError("unknown reason");
+      return Unavailable("the TLS connection failed: " + TakeError("unknown reason"));
   }
 }
 

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "base/status.h"
 #include "net/tls/openssl_ptr.h"
 
 namespace keel::net::tls {
@@ -16,9 +17,9 @@ namespace keel::net::tls {
 [[nodiscard]] std::string SubjectOf(X509* certificate);
 
 // Explains why the verification of a chain failed. `error` is an X509_V_ERR_* code.
-[[nodiscard]] std::string ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_server);
+[[nodiscard]] Status ExplainRefusal(X509_STORE_CTX* verification, int error, bool by_server);
 
 // Explains why a connection failed. `error` is OpenSSL's first error.
-[[nodiscard]] std::string ExplainFailure(unsigned long error, bool at_server);
+[[nodiscard]] Status ExplainFailure(unsigned long error, bool at_server);
 
 }  // namespace keel::net::tls

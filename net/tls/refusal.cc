@@ -40,11 +40,13 @@ std::string EncodeRefusal(const Refusal& refusal, std::string_view first_bytes) 
   return frame + reason;
 }
 
-std::optional<std::string_view> DecodeRefusal(std::string_view first_bytes) {
+std::optional<Refusal> DecodeRefusal(std::string_view first_bytes) {
   constexpr size_t kReasonAt = kLengthBytes + kGoAwayFields.size() + 1;
   if (first_bytes.size() <= kReasonAt) return std::nullopt;
   if (!first_bytes.substr(kLengthBytes).starts_with(kGoAwayFields)) return std::nullopt;
-  return first_bytes.substr(kReasonAt, kReasonBytesMax);
+  const bool needs_tls = first_bytes[kReasonAt - 1] == kInadequateSecurityCode;
+  return Refusal{.kind = needs_tls ? Refusal::Kind::kNeedsTls : Refusal::Kind::kNotReady,
+                 .reason = first_bytes.substr(kReasonAt, kReasonBytesMax)};
 }
 
 }  // namespace keel::net

@@ -13,8 +13,10 @@
 
 namespace keel::net {
 
-// The failure_reason() of a client's HTTP/2 session that got such an answer.
+// The failure_reason() of a client's HTTP/2 session that got such an answer. The second one is for
+// kNeedsTls.
 inline constexpr std::string_view kRefusedByServer = "refused_by_server";
+inline constexpr std::string_view kRefusedWithoutTls = "refused_without_tls";
 
 struct Refusal {
   enum class Kind : uint8_t { kNeedsTls, kWrongPort, kNotReady };
@@ -26,7 +28,8 @@ struct Refusal {
 [[nodiscard]] bool IsHttp(std::string_view first_bytes);
 // Answers in the protocol of `first_bytes`.
 [[nodiscard]] std::string EncodeRefusal(const Refusal& refusal, std::string_view first_bytes);
-// Returns the reason if the first bytes from an HTTP/2 server are such an answer.
-[[nodiscard]] std::optional<std::string_view> DecodeRefusal(std::string_view first_bytes);
+// Returns the refusal if the first bytes from an HTTP/2 server are such an answer. On the wire,
+// kWrongPort looks like kNotReady.
+[[nodiscard]] std::optional<Refusal> DecodeRefusal(std::string_view first_bytes);
 
 }  // namespace keel::net

@@ -204,10 +204,10 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
       is_orderly_end_ = true;
       break;
     default:
-      if (!refusal_.empty()) {
-        failure_ = Unavailable(refusal_);
+      if (!refusal_.ok()) {
+        failure_ = refusal_;
       } else if (const unsigned long error = ERR_peek_error(); error != 0) {
-        failure_ = Unavailable(ExplainFailure(error, SSL_is_server(ssl_) == 1));
+        failure_ = ExplainFailure(error, SSL_is_server(ssl_) == 1);
       } else {
         failure_ = inner_closed_.ok() ? Unavailable("unknown reason") : inner_closed_;
         if (!is_open_) failure_ = failure_.WithContext("the TLS handshake did not finish");

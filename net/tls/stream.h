@@ -59,7 +59,7 @@ class Stream final : public ByteStream, private StreamOwner {
 
   // ---- for the context's callbacks ----
   [[nodiscard]] static Stream* Of(const ssl_st* ssl);
-  void SetRefusal(std::string why) { refusal_ = std::move(why); }
+  void SetRefusal(Status why) { refusal_ = std::move(why); }
   static int OnNewSession(ssl_st* ssl, ssl_session_st* session);
 
  private:
@@ -83,7 +83,7 @@ class Stream final : public ByteStream, private StreamOwner {
   StreamOwner* owner_ = nullptr;
   std::unique_ptr<PeerCertificate> certificate_;
   OnSession on_session_;
-  std::string refusal_;  // why the peer's certificate was refused
+  Status refusal_;       // why the peer's certificate was refused
   Status inner_closed_;  // why the lower stream ended
   Status failure_;       // why this connection ended
   // The size of the data in an encrypted record that was sent only in part.

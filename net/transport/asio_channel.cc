@@ -1,5 +1,4 @@
 #include "net/transport/asio_channel.h"
-#include "net/tls/refusal.h"
 
 #include <algorithm>
 #include <utility>
@@ -130,9 +129,8 @@ void AsioChannel::OnLinkClosed(uint64_t number, const Status& reason) {
   executor_->Post(alive_.Guard([this, number] { links_.erase(number); }));
   if (!was_current) return;
   current_ = 0;
-  if (http2.failure_reason() == kRefusedByServer) {
-    return OnConnectFailed(
-        Unavailable("connecting to " + options_.address.ToString() + ": " + http2.failure()));
+  if (const Status refusal = links_.at(number).session->FindRefusal(); !refusal.ok()) {
+    return OnConnectFailed(refusal.WithContext("connecting to " + options_.address.ToString()));
   }
   // Treat a server that closes the connection before it sends its SETTINGS as unreachable.
   if (!settings_received) return OnConnectFailed(reason);

@@ -4,7 +4,9 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/errors.h"
 #include "base/bytes.h"
+#include "net/rpc/error_details.h"
 #include "net/tls/refusal.h"
 #include "net/transport/grpc_wire.h"
 
@@ -70,14 +72,21 @@ Session::CloseReason GrpcClientSession::close_reason() const {
   return {.word = http2_.failure_reason(), .detail = http2_.failure()};
 }
 
+Status GrpcClientSession::FindRefusal() const {
+  if (http2_.failure_reason() == kRefusedByServer) return Unavailable(http2_.failure());
+  if (http2_.failure_reason() != kRefusedWithoutTls) return {};
+  return WithKind(Unavailable(http2_.failure()), ErrorKind::kTls);
+}
+
 void GrpcClientSession::OnTransportClosed(const Status& reason) {
   const Status cause = http2_.failure().empty() ? reason : reason.WithContext(http2_.failure());
   driving_ = true;
-  while (http2_.failure_reason() == kRefusedByServer && !calls_.empty()) {
+  const Status refusal = FindRefusal();
+  while (!refusal.ok() && !calls_.empty()) {
     Metadata trailers;
     trailers.Add({kNeverSent, "true"});
     Done(StreamId(calls_.begin()->first),
-         Unavailable("connecting to " + options_.authority + ": " + http2_.failure()), trailers);
+         refusal.WithContext("connecting to " + options_.authority), trailers);
   }
   while (!calls_.empty()) {
     const auto& [stream, call] = *calls_.begin();
@@ -203,6 +212,8 @@ void GrpcClientSession::TakeStatus(const Metadata& fields, Call* call) {
   call->has_status = true;
   call->status = Status(ParseCode(number),
                         PercentDecode(fields.Find("grpc-message").value_or(std::string_view())));
+  if (const auto details = fields.Find(kDetailsTrailer))
+    call->status = DecodeDetailsTrailer(call->status, *details);
   if (number.empty()) call->status = Unknown("the server's trailers have no grpc-status");
   call->trailers = fields;
 }
@@ -270,9 +281,10 @@ void GrpcClientSession::Fail(StreamId stream, const Status& status) {
   Done(stream, status, {});
 }
 
+// The details of the reader's error would describe a refused request, so they are left out.
 void GrpcClientSession::FailToRead(StreamId stream, const Status& status) {
   http2_.Reset(stream, Http2Error::kCancel);
-  Done(stream, status, LostAnswer());
+  Done(stream, {status.code(), std::string(status.message())}, LostAnswer());
 }
 
 void GrpcClientSession::Done(StreamId stream, const Status& status, const Metadata& trailers) {

@@ -73,6 +73,8 @@ class GrpcClientSession final : public Session, private Http2Events {
   void NotifyWritable(StreamId stream);
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
+  // Returns an error if the server has refused the connection, and has said why.
+  [[nodiscard]] Status FindRefusal() const;
   [[nodiscard]] size_t calls() const { return calls_.size(); }
 
  private:

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "net/rpc/error_details.h"
 #include "net/transport/grpc_server_session.h"
 #include "net/transport/grpc_wire.h"
 #include "net/transport/gzip.h"
@@ -14,6 +15,8 @@ namespace keel::net {
 namespace {
 
 constexpr size_t kStatusMessageBytesMax = 8 * 1024;
+// The details repeat the message, and Java's gRPC accepts only 8 KiB of trailers.
+constexpr size_t kRepeatedMessageBytesMax = 1536;
 constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
     {{":status", "200"}, {"content-type", "application/grpc"}}};
 
@@ -132,10 +135,15 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
   }
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
+  const std::string details =
+      call.wants_details && !status.ok()
+          ? EncodeDetailsTrailer(status, status.message().substr(0, kRepeatedMessageBytesMax))
+          : std::string();
   if (call.headers_sent) {
     Metadata fields;
     fields.Add({"grpc-status", CodeNumber(status.code())});
     if (!text.empty()) fields.Add({"grpc-message", text});
+    if (!details.empty()) fields.Add({kDetailsTrailer, details});
     for (size_t i = 0; i < trailers.size(); ++i) {
       if (Metadata::MaySend(trailers[i])) fields.Add(trailers[i]);
     }
@@ -144,6 +152,7 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
   std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
   fields.push_back({"grpc-status", CodeNumber(status.code())});
   if (!text.empty()) fields.push_back({"grpc-message", text});
+  if (!details.empty()) fields.push_back({kDetailsTrailer, details});
   if (status.code() == Code::kUnimplemented) {
     fields.push_back({"grpc-accept-encoding", "identity,gzip"});
   }

@@ -5,7 +5,9 @@
 #include <functional>
 #include <optional>
 
+#include "api/errors/errors.h"
 #include "base/bytes.h"
+#include "net/rpc/error_details.h"
 #include "net/transport/grpc_wire.h"
 
 namespace keel::net {
@@ -22,7 +24,10 @@ constexpr uint64_t kRefusalPauseUsMax = 100'000;
 constexpr size_t kIdleHandlerBytes = 3 * 1024;
 
 Status TooManyIncomplete() {
-  return ResourceExhausted("too many requests on this connection are incomplete");
+  return WithDetails(ResourceExhausted("too many requests on this connection are incomplete"),
+                     {.kind = ErrorKind::kUnavailable,
+                      .retry = ErrorRetry::kLater,
+                      .effect = ErrorEffect::kNotByThisAttempt});
 }
 
 }  // namespace
@@ -121,6 +126,7 @@ void GrpcServerSession::OnHeaders(StreamId stream, Block block, const Metadata& 
   if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
   Call* call = calls_.Add(stream);
   call->request = fields;
+  call->wants_details = WantsErrorDetails(fields.Find(":path").value_or(""), fields);
   headers_bytes_ += call->request->MemoryBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")

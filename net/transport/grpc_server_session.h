@@ -135,6 +135,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     size_t handler_bytes = 0;
     size_t idle_handler_bytes = 0;
     bool accepts_gzip = false;
+    bool wants_details = false;
     bool headers_sent = false;
     bool paused = false;
     bool peer_ended = false;

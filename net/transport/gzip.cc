@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "api/errors/list.h"
 #include "base/check.h"
 
 namespace keel::net {
@@ -58,8 +59,8 @@ Result<std::string> Gunzip(std::string_view bytes, size_t size_bytes_max) {
   const bool whole = result == Z_STREAM_END && stream.avail_in == 0;
   inflateEnd(&stream);
   if (out.size() > size_bytes_max) {
-    return ResourceExhausted("received message larger than max after decompression (max " +
-                             std::to_string(size_bytes_max) + ")");
+    return StatusOf(ApiError::kMessageTooLarge,
+                    " after decompression (max " + std::to_string(size_bytes_max) + ")");
   }
   if (!whole) return Internal("a compressed message is not valid gzip");
   return out;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "api/errors/list.h"
 #include "net/transport/gzip.h"
 
 namespace keel::net {
@@ -82,8 +83,8 @@ Status MessageReader::CheckHead() const {
   if (rest.size() < MessageHead::kBytes) return {};
   const size_t size = ReadBigEndian32(rest.substr(1));
   if (size <= options_.message_bytes_max) return {};
-  return ResourceExhausted("received message larger than max (" + std::to_string(size) + " vs. " +
-                           std::to_string(options_.message_bytes_max) + ")");
+  return StatusOf(ApiError::kMessageTooLarge, " (" + std::to_string(size) + " vs. " +
+                                                  std::to_string(options_.message_bytes_max) + ")");
 }
 
 void MessageReader::DropMessage() {

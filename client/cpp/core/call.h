@@ -20,6 +20,8 @@ struct Dispatcher::Attempt {
   uint64_t sent_us = 0;
   // The member's upload_bytes just after this request was sent.
   uint64_t queued_bytes = 0;
+  // The member was known to be fenced, so it serves the request if it can.
+  bool is_last_resort = false;
   // Its member is silent, so another attempt has taken over. Only its success still matters.
   bool is_replaced = false;
 };
@@ -86,6 +88,8 @@ struct Dispatcher::Call {
   // The member at which the first attempt timed out.
   EndpointPool::Endpoint* hung_at = nullptr;
   Status last_failure;
+  // The last error that a member has sent.
+  Status last_refusal;
 
   // For Retry::kOnce: the session and the sequence number of the write. A sequence of 0 means none.
   Session::Number once;

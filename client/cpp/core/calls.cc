@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/list.h"
 #include "api/etcdserverpb/auth.pb.h"
 #include "client/cpp/core/call.h"
 #include "client/cpp/core/dispatcher.h"
@@ -40,7 +41,10 @@ void AddNumber(net::Metadata* metadata, std::string_view name, uint64_t number) 
 class Dispatcher::AttemptObserver final : public net::CallObserver {
  public:
   AttemptObserver(Dispatcher* core, const Call& call, const Attempt& attempt)
-      : core_(core), number_(call.number), attempt_(attempt) {}
+      : core_(core),
+        number_(call.number),
+        attempt_(attempt),
+        has_session_(call.once.sequence != 0) {}
 
   void OnPartialMessage() override { NoteData(SilenceDetector::Message::kPartial); }
 
@@ -52,7 +56,8 @@ class Dispatcher::AttemptObserver final : public net::CallObserver {
   }
 
   void OnDone(const Status& status, const net::Metadata& trailers) override {
-    Status end = status;
+    // Only Keel has sessions, so etcd's words without details would come from a proxy.
+    Status end = has_session_ ? status : RecognizeEtcdError(status);
     if (end.ok() && messages_ != 1) {
       end = Internal("the server did not send exactly one response to a unary call");
     }
@@ -68,6 +73,7 @@ class Dispatcher::AttemptObserver final : public net::CallObserver {
   Dispatcher* const core_;
   const uint64_t number_;
   const Attempt attempt_;
+  const bool has_session_;
   std::string response_;
   uint64_t messages_ = 0;
 };
@@ -121,7 +127,8 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
   Attempt attempt{.number = call->attempts,
                   .endpoint = endpoint,
                   .sent_us = now_us,
-                  .queued_bytes = endpoint->upload_bytes};
+                  .queued_bytes = endpoint->upload_bytes,
+                  .is_last_resort = endpoint->fenced_at_us != 0};
   attempt.id = member_discovery_.StartCall(call->spec.route, endpoint, std::move(options),
                                            std::make_unique<AttemptObserver>(this, *call, attempt));
   call->running.push_back(attempt);
@@ -223,7 +230,7 @@ void Dispatcher::Authenticate(std::function<void(Status, std::string token)> don
       if (options_.discover && !closing_) member_discovery_.RefreshSoon();
       return;
     }
-    const bool is_off = answer.status().message().find("not enabled") != std::string_view::npos;
+    const bool is_off = HasReason(answer.status(), ApiError::kAuthNotEnabled);
     done(is_off ? Status() : answer.status(), {});
   };
   (void)Submit(std::move(spec));
@@ -242,26 +249,32 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
   NoteEnd(call, ended, status, outcome == Outcome::kUnreachable);
   if (status.ok()) return Finish(call, std::move(response));
   if (outcome == Outcome::kUnknown || outcome == Outcome::kAnswerLost) call->maybe_executed = true;
+  if (outcome == Outcome::kFinal) return Finish(call, std::move(status));
   if (call->deferred) {
     if (!call->running.empty()) return;
     const Call::Failure failure = *std::exchange(call->deferred, std::nullopt);
     return OnFailure(call, failure.outcome, failure.status);
   }
   if (ended.is_replaced) return;
-  if (outcome == Outcome::kFinal && call->spec.path != kAuthenticate && login_.IsRefusal(status)) {
+  if (outcome == Outcome::kFenced) {
+    // The token may have come from the fenced cluster.
+    call->has_logged_in_again = false;
+    if (ended.is_last_resort && pool_.AreSeedsFencedSince(call->begun_us))
+      outcome = Outcome::kRefused;
+  }
+  if (call->spec.path != kAuthenticate && login_.IsRefusal(status)) {
     if (call->HasActiveAttempt()) return;
     return std::exchange(call->has_logged_in_again, true) ? Fail(call, status) : TryCall(call);
   }
   // Another attempt may still get the reply of this write. It may also execute the write, so the
   // write must neither be reported as refused nor move to a new session yet.
   const bool lacks_reply = outcome == Outcome::kAnswerLost || outcome == Outcome::kSessionGone ||
-                           (outcome == Outcome::kFinal && IsRefusalAtEntry(status));
+                           outcome == Outcome::kRefused;
   if (lacks_reply && call->once.sequence != 0 && !call->running.empty()) {
     call->deferred = {.outcome = outcome, .status = std::move(status)};
     return;
   }
-  const bool is_transient = !lacks_reply && outcome != Outcome::kFinal;
-  if (!is_transient || !call->HasActiveAttempt()) OnFailure(call, outcome, status);
+  if (lacks_reply || !call->HasActiveAttempt()) OnFailure(call, outcome, status);
 }
 
 void Dispatcher::OnFailure(Call* call, Outcome outcome, const Status& status) {
@@ -269,7 +282,9 @@ void Dispatcher::OnFailure(Call* call, Outcome outcome, const Status& status) {
   const bool has_target = call->spec.route.kind == Route::Kind::kEndpoint;
   switch (outcome) {
     case Outcome::kFinal:
-      return IsRefusalAtEntry(status) ? Fail(call, status) : Finish(call, status);
+      return Finish(call, status);
+    case Outcome::kFenced:
+      return has_target ? Fail(call, status) : TryAgain(call, status, true);
     case Outcome::kUnreachable:
       if (IsTlsRefusal(status) && pool_.AllRefuseTls()) return Fail(call, status);
       if (has_target || (only_unsent && call->attempts >= pool_.CountCandidates())) {
@@ -284,6 +299,7 @@ void Dispatcher::OnFailure(Call* call, Outcome outcome, const Status& status) {
       return OnSessionFull(call, status);
     case Outcome::kSessionGone:
       return OnSessionGone(call, status);
+    case Outcome::kRefused:
     case Outcome::kAnswerLost:
       return Fail(call, status);
     case Outcome::kUnknown:
@@ -309,8 +325,10 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
     return;
   }
   call->failed_at = endpoint;
-  if (IndicatesLearner(status)) endpoint->learner = true;
-  if (IndicatesOtherCluster(status)) endpoint->verified = false;
+  if (IsReplyOfMember(status)) call->last_refusal = status;
+  if (AdvisesRetry(status, ErrorRetry::kAtVoter)) endpoint->learner = true;
+  if (AdvisesRetry(status, ErrorRetry::kAtOtherAddress)) endpoint->verified = false;
+  if (AdvisesRetry(status, ErrorRetry::kAtOtherCluster)) member_discovery_.OnFenced(endpoint);
   if (!IndicatesLeaderChange(status)) return;
   pool_.ForgetFirstIf(endpoint);
   // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the
@@ -381,7 +399,12 @@ void Dispatcher::GiveUp(Call* call) {
     leaderless += (leaderless.empty() ? "" : ",") + endpoint->name;
   }
   if (!leaderless.empty()) words += "; these members answer but have no leader: " + leaderless;
-  Fail(call, DeadlineExceeded(std::move(words)));
+  // A full disk or a fence explains the timeout better than that nobody has answered.
+  const ErrorKind kind = ErrorKindOf(call->last_refusal);
+  if (kind != ErrorKind::kNoSpace && kind != ErrorKind::kFenced)
+    return Fail(call, DeadlineExceeded(std::move(words)));
+  Fail(call, call->last_refusal.WithContext("still refused after " +
+                                            std::to_string(call->spec.timeout_us / 1000) + " ms"));
 }
 
 void Dispatcher::Fail(Call* call, const Status& status) {

@@ -26,11 +26,12 @@ uint64_t ReadClusterId(std::string_view reply) {
   return is_valid ? header.cluster_id() : 0;
 }
 
-// An error has no header. These errors are rare, and would mislead if another cluster sent them.
+// An error has no header, and one without details may come from etcd, which ignores the cluster's
+// id. These errors are rare, and would mislead if another cluster sent them.
 bool NeedsConfirmation(const Status& status) {
-  return status.code() == Code::kUnimplemented ||
-         status.message().starts_with("etcdserver: mvcc: required revision") ||
-         status.message().starts_with("etcdserver: requested lease not found");
+  return status.details() == nullptr &&
+         (status.code() == Code::kUnimplemented || status.code() == Code::kOutOfRange ||
+          status.code() == Code::kNotFound);
 }
 
 class ClusterCheck final : public net::CallObserver {

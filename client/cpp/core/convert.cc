@@ -373,7 +373,10 @@ Status WithoutKeyPrefix(std::string_view prefix, const Status& status) {
   std::string message(status.message());
   const size_t at = message.rfind(mark + shown);
   if (at != std::string::npos) message.erase(at + mark.size(), shown.size());
-  return {status.code(), std::move(message)};
+  if (status.details() == nullptr) return status.WithMessage(std::move(message));
+  ErrorDetails details = *status.details();
+  if (details.key.starts_with(prefix)) details.key.erase(0, prefix.size());
+  return WithDetails(status.WithMessage(std::move(message)), std::move(details));
 }
 
 Status MissingAnswerError() {

@@ -142,7 +142,7 @@ std::unique_ptr<net::Channel> Dispatcher::MakeChannel(const std::string& name) {
 
 net::Metadata Dispatcher::Credentials() const {
   net::Metadata metadata;
-  metadata.Add({"keel-details", "true"});  // a denial then names the user and the key
+  metadata.Add({"keel-details", "true"});
   if (!login_.token().empty()) metadata.Add({"token", login_.token()});
   if (!options_.credentials) return metadata;
   for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});
@@ -304,9 +304,11 @@ void Dispatcher::OnStreamEnd(EndpointPool::Endpoint* endpoint, const Status& sta
                              bool never_sent) {
   if (closing_) return;
   endpoint->refuses_tls = IsTlsRefusal(status);
-  const bool has_passed = IndicatesOtherCluster(status);
+  const bool has_passed = AdvisesRetry(status, ErrorRetry::kAtOtherAddress);
   if (has_passed) endpoint->verified = false;
   if (never_sent || has_passed) pool_.OnUnreachable(endpoint);
+  if (AdvisesRetry(status, ErrorRetry::kAtOtherCluster)) member_discovery_.OnFenced(endpoint);
+  if (!status.ok() && IsReplyOfMember(status)) pool_.OnContact();
   (void)login_.IsRefusal(status);
   if (status.code() != Code::kUnavailable) return;
   pool_.ForgetFirstIf(endpoint);

@@ -19,9 +19,10 @@ Status HomeCluster::CheckLease(const Header& reply) {
 Status HomeCluster::Follow(const Header& reply, std::string_view advice) {
   if (reply.cluster_id == 0 || reply.cluster_id == id_) return {};
   if (id_ != 0 && reply.predecessor_id != id_) {
-    return FailedPrecondition(std::string(kClusterChangedWords) + HexNumber(id_) + " to " +
-                              HexNumber(reply.cluster_id) +
-                              ", as after a restore: " + std::string(advice));
+    return WithKind(FailedPrecondition("the cluster has changed from " + HexNumber(id_) + " to " +
+                                       HexNumber(reply.cluster_id) +
+                                       ", as after a restore: " + std::string(advice)),
+                    ErrorKind::kClusterChanged);
   }
   id_ = reply.cluster_id;
   if (first_id_ == 0) first_id_ = id_;

@@ -12,8 +12,6 @@
 
 namespace keel {
 
-inline constexpr std::string_view kClusterChangedWords = "the cluster has changed from ";
-
 class HomeCluster {
  public:
   // Without an id, or with 0, the first reply decides.

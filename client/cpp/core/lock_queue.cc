@@ -5,6 +5,7 @@
 #include <random>
 #include <string_view>
 
+#include "api/errors/list.h"
 #include "base/numbers.h"
 #include "client/cpp/core/held_lease.h"
 #include "client/cpp/core/steps.h"
@@ -80,8 +81,9 @@ class LockQueue final : public Steps {
     const std::vector<KeyValue>& mine = seen->Get(1).kvs;
     if (mine.empty() || mine[0].create_revision != turn_.revision ||
         (turn_.own_lease && !turn_.own_lease->alive())) {
-      return Leave(FailedPrecondition("the lease ran out while waiting for \"" + request_.name +
-                                      "\": try again"));
+      return Leave(WithKind(FailedPrecondition("the lease ran out while waiting for \"" +
+                                               request_.name + "\": try again"),
+                            ErrorKind::kLeaseNotFound));
     }
     if (seen->Get(0).kvs.empty()) return done_(std::move(turn_));
     AwaitDeletion(seen->Get(0).kvs[0].key, seen->header.revision);
@@ -152,15 +154,13 @@ std::string QueueName(std::string_view name, bool etcd_locks) {
 }
 
 Status ExplainQueueDenial(const Status& status, const std::string& queue) {
-  if (!status.message().starts_with("etcdserver: permission denied")) return status;
-  return PermissionDenied(std::string(status.message()) +
-                          ": this lock or election has its keys under \"" + queue +
-                          "/\": grant the user's role readwrite on that prefix or a shorter one");
+  if (!HasReason(status, ApiError::kPermissionDenied)) return status;
+  return status.WithMessage(std::string(status.message()) +
+                            ": this lock or election has its keys under \"" + queue +
+                            "/\": grant the user's role readwrite on that prefix or a shorter one");
 }
 
-bool WasLoginUnchecked(const Status& status) {
-  return status.message().find("too many wrong passwords") != std::string_view::npos;
-}
+bool WasLoginUnchecked(const Status& status) { return HasReason(status, ApiError::kTooManyLogins); }
 
 Operation StartWaitInQueue(const Kv& kv, QueueRequest request, Done<Result<Turn>> done) {
   return std::make_shared<LockQueue>(kv, std::move(request), std::move(done))->Start();

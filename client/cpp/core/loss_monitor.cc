@@ -50,7 +50,8 @@ void LossMonitor::OnRead(const Result<GetResult>& read) {
 }
 
 void LossMonitor::LoseKey() {
-  Lose(NotFound("the holder's key \"" + key_ + "\" was deleted: acquire it again"));
+  Lose(WithKind(NotFound("the holder's key \"" + key_ + "\" was deleted: acquire it again"),
+                ErrorKind::kLeaseNotFound));
 }
 
 void LossMonitor::Lose(const Status& why) {

@@ -16,6 +16,7 @@ namespace keel {
 namespace {
 
 constexpr uint64_t kRoundGapUs = 50'000;
+constexpr net::Metadata::Field kAvoidFenced = {"keel-avoid-fenced", "true"};
 
 }  // namespace
 
@@ -43,6 +44,11 @@ void MemberDiscovery::RefreshSoon() {
   });
 }
 
+void MemberDiscovery::OnFenced(EndpointPool::Endpoint* endpoint) {
+  environment_.pool->OnFenced(endpoint);
+  RefreshSoon();
+}
+
 void MemberDiscovery::PickFirst() {
   if (running_ == 0) RefreshSoon();
 }
@@ -51,6 +57,11 @@ net::ClientCallId MemberDiscovery::StartCall(const Route& route, EndpointPool::E
                                              net::CallOptions options,
                                              std::unique_ptr<net::CallObserver> observer) const {
   net::Channel* const channel = environment_.pool->ChannelOf(to);
+  // A call goes to a member that is known to be fenced only if there is no other, and then it gets
+  // what such a cluster still serves, such as snapshots. No write in a session is among that.
+  const bool accepts_fenced = route.kind == Route::Kind::kEndpoint ||
+                              (to->fenced_at_us != 0 && !options.metadata.Find("keel-session"));
+  if (!accepts_fenced) options.metadata.Add(kAvoidFenced);
   if (to->seed || route.kind == Route::Kind::kEndpoint) {
     return channel->Start(std::move(options), std::move(observer));
   }
@@ -95,9 +106,14 @@ void MemberDiscovery::Query(EndpointPool::Endpoint* endpoint) {
 
 void MemberDiscovery::RequestIdentity(EndpointPool::Endpoint* endpoint,
                                       std::function<void(bool)> then) {
+  net::Metadata metadata;
+  metadata.Add({"keel-details", "true"});
   net::CallUnary(
       environment_.pool->ChannelOf(endpoint),
-      {.path = "/etcdserverpb.Auth/AuthStatus", .timeout_us = answer_timeout_us_}, Payload(),
+      {.path = "/etcdserverpb.Auth/AuthStatus",
+       .metadata = std::move(metadata),
+       .timeout_us = answer_timeout_us_},
+      Payload(),
       alive_.Guard([this, endpoint, then = std::move(then)](const net::UnaryResult& result) {
         etcdserverpb::AuthStatusResponse reply;
         if (result.status.ok() && reply.ParseFromString(result.response)) {
@@ -105,7 +121,8 @@ void MemberDiscovery::RequestIdentity(EndpointPool::Endpoint* endpoint,
           return then(endpoint->verified);
         }
         // etcd may refuse this request, and can then be identified only with the token.
-        then(IsTokenRefusal(result.status) || result.status.code() == Code::kPermissionDenied ||
+        then(IsTokenRefusal(RecognizeEtcdError(result.status)) ||
+             result.status.code() == Code::kPermissionDenied ||
              result.status.code() == Code::kUnimplemented);
       }));
 }
@@ -121,11 +138,14 @@ void MemberDiscovery::Identify(EndpointPool::Endpoint* endpoint, uint64_t cluste
 
 void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
   const uint64_t now_us = environment_.clock->MonotonicUs();
+  net::Metadata metadata = environment_.credentials();
+  metadata.Add(kAvoidFenced);
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Maintenance/Status",
-                  .metadata = environment_.credentials(),
+                  .metadata = std::move(metadata),
                   .timeout_us = answer_timeout_us_},
-                 Payload(), alive_.Guard([this, endpoint, now_us](const net::UnaryResult& result) {
+                 Payload(), alive_.Guard([this, endpoint, now_us](net::UnaryResult result) {
+                   result.status = RecognizeEtcdError(result.status);
                    OnStatus(endpoint, now_us, result);
                    if (endpoint->seed || !IsTokenRefusal(result.status)) return OnAnswer();
                    // The address may have passed to another cluster, which refuses every token.
@@ -146,22 +166,27 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
     if (result.status.code() == Code::kDeadlineExceeded) has_timed_out_ = true;
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());
-    if (result.status.code() == Code::kUnavailable ||
-        result.status.code() == Code::kDeadlineExceeded) {
+    if (AdvisesRetry(result.status, ErrorRetry::kAtOtherCluster)) {
+      if (endpoint == pool->first()) again_ = true;
+      pool->OnFenced(endpoint);
+      if (second_best_ == nullptr) second_best_ = endpoint;
+    } else if (result.status.code() == Code::kUnavailable ||
+               result.status.code() == Code::kDeadlineExceeded) {
       // Another round picks a new first member, also among those that have already replied.
       if (endpoint == pool->first()) again_ = true;
       pool->OnUnreachable(endpoint);
       // A member that is catching up after a crash still answers calls that diagnose it.
-      const bool has_replied = result.status.message().starts_with("etcdserver: ");
-      if (has_replied && second_best_ == nullptr) second_best_ = endpoint;
+      if (IsReplyOfMember(result.status) && second_best_ == nullptr) second_best_ = endpoint;
     } else {
       // The member is reachable: it replied with an error, such as a missing login.
+      if (IsReplyOfMember(result.status)) endpoint->fenced_at_us = 0;
       second_best_ = endpoint;
     }
     return;
   }
   const uint64_t took_us = environment_.clock->MonotonicUs() - began_us;
   pool->OnAnswered(endpoint, took_us);
+  endpoint->fenced_at_us = 0;
   if (endpoint->round_trip_us == 0 || took_us < endpoint->round_trip_us) {
     endpoint->round_trip_us = took_us;
   }

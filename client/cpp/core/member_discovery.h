@@ -45,6 +45,8 @@ class MemberDiscovery {
   void OnUse();
   // Starts a round soon, because the leader may have changed.
   void RefreshSoon();
+  // Avoids this member from now on, and looks for the cluster that has taken over.
+  void OnFenced(EndpointPool::Endpoint* endpoint);
   // Calls `on_picked` as soon as a member is picked, or when none has replied.
   void PickFirst();
   // Starts a call that no other cluster may answer, unless the program has named the address: a

@@ -1,117 +1,122 @@
 #include "client/cpp/core/outcome.h"
 
-#include <algorithm>
-#include <array>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "api/errors/list.h"
 #include "net/rpc/channel.h"
 
 namespace keel {
 
 namespace {
 
-struct ErrorPattern {
-  std::string_view words;
-  Outcome outcome;
-};
+// These codes come from a broken connection or a busy proxy, which time may cure.
+bool IsTransient(Code code) {
+  return code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kCancelled;
+}
 
-// The beginnings of server errors, with the outcome that each one means for the request.
-constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
-    {"etcdserver: no leader", Outcome::kNotDone},
-    {"etcdserver: leader changed", Outcome::kNotDone},
-    {"etcdserver: not leader", Outcome::kNotDone},
-    {"etcdserver: too many requests", Outcome::kNotDone},
-    {"etcdserver: too many unacknowledged answers in the session", Outcome::kSessionFull},
-    {"etcdserver: rpc not supported for learner", Outcome::kNotDone},
-    {"etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
-     "another member, or run keelctl doctor",
-     Outcome::kNotDone},
-    {"etcdserver: this restored cluster takes no writes until a second member", Outcome::kNotDone},
-    {"etcdserver: unhealthy cluster", Outcome::kFinal},
-    {"election: no leader", Outcome::kFinal},
-    {"election: not leader", Outcome::kFinal},
-    {"etcdserver: session not found", Outcome::kSessionGone},
-    {"etcdserver: another call has used this sequence number", Outcome::kSessionGone},
-    {"etcdserver: the answer was acknowledged and is gone", Outcome::kSessionGone},
-    {"etcdserver: carried out before; the answer is not kept", Outcome::kAnswerLost},
-});
+Status AsFromServer(const Status& status, ErrorDetails details) {
+  details.is_from_server = true;
+  return WithDetails(status, std::move(details));
+}
 
-constexpr auto kTlsRefusals = std::to_array<std::string_view>(
-    {"the server refused the certificate", "the server requires a certificate",
-     "the server's certificate (", "the server shares no TLS version",
-     "the server does not speak TLS", "this port speaks TLS"});
+Outcome OutcomeOfRefusal(const ErrorDetails& details) {
+  if (details.effect == ErrorEffect::kMaybe || details.effect == ErrorEffect::kDone)
+    return details.retry == ErrorRetry::kNever ? Outcome::kAnswerLost : Outcome::kUnknown;
+  switch (details.retry) {
+    case ErrorRetry::kNever:
+      return details.effect == ErrorEffect::kNone ? Outcome::kFinal : Outcome::kRefused;
+    case ErrorRetry::kAfterLogin:
+      return Outcome::kRefused;
+    case ErrorRetry::kLater:
+    case ErrorRetry::kAtOtherMember:
+    case ErrorRetry::kAtVoter:
+      return Outcome::kNotDone;
+    case ErrorRetry::kAtOtherAddress:
+      return Outcome::kUnreachable;
+    case ErrorRetry::kAtOtherCluster:
+      return Outcome::kFenced;
+    case ErrorRetry::kAfterEarlierWrites:
+      return Outcome::kSessionFull;
+    case ErrorRetry::kInNewSession:
+      return Outcome::kSessionGone;
+  }
+  return Outcome::kUnknown;
+}
 
 }  // namespace
+
+Status RecognizeEtcdError(const Status& status) {
+  if (status.ok() || status.details() != nullptr) return status;
+  const std::string_view words = status.message();
+  std::optional<ApiError> error = FindErrorByMessage(words);
+  if (words.starts_with("grpc: received message larger")) error = ApiError::kMessageTooLarge;
+  if (error.has_value()) return AsFromServer(status, DetailsOf(StatusOf(*error)));
+  // The details of etcd's other errors follow from their codes.
+  for (const std::string_view start :
+       {"etcdserver: ", "auth: ", "unknown service ", "unknown method "}) {
+    if (words.starts_with(start)) return AsFromServer(status, DetailsOf(status));
+  }
+  return status;
+}
+
+Status RecognizeEtcdCancellation(std::string_view reason, bool is_at_creation) {
+  // Some reasons are errors of Go: "rpc error: code = PermissionDenied desc = etcdserver: ...".
+  constexpr std::string_view kDescription = " desc = ";
+  const size_t at = reason.find(kDescription);
+  const std::string_view words =
+      at == std::string_view::npos ? reason : reason.substr(at + kDescription.size());
+  if (const std::optional<ApiError> error = FindErrorByMessage(words))
+    return StatusOf(*error).WithMessage(std::string(reason));
+  if (reason.empty()) return Unknown("the server cancelled the watch without a reason");
+  if (!is_at_creation) return Unknown(std::string(reason));
+  const Status refusal = FailedPrecondition(std::string(reason));
+  return AsFromServer(refusal, DetailsOf(refusal));
+}
 
 Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
   if (status.ok()) return Outcome::kFinal;
   // With TLS 1.3, a client sends its request before it hears that its certificate is refused.
   if (trailers.Find(net::kNeverSent).has_value() || IsTlsRefusal(status))
     return Outcome::kUnreachable;
-  if (IndicatesOtherCluster(status)) return Outcome::kUnreachable;
-  for (const ErrorPattern& pattern : kErrorPatterns) {
-    if (status.message().starts_with(pattern.words)) return pattern.outcome;
-  }
-  switch (status.code()) {
-    case Code::kUnavailable:
-    case Code::kDeadlineExceeded:
-    case Code::kCancelled:
-    case Code::kUnknown:
-    case Code::kInternal:
-      return Outcome::kUnknown;
-    default:
-      // The error is final only if the server sent it, and not if the client lost the reply.
-      return trailers.Find(net::kAnswerLost).has_value() ? Outcome::kAnswerLost : Outcome::kFinal;
-  }
+  if (IsReplyOfMember(status)) return OutcomeOfRefusal(*status.details());
+  // A proxy may fail in any way after it has forwarded the request, so no code proves anything.
+  const bool is_lost =
+      trailers.Find(net::kAnswerLost).has_value() && status.code() == Code::kResourceExhausted;
+  return is_lost ? Outcome::kAnswerLost : Outcome::kUnknown;
 }
 
 bool IndicatesLeaderChange(const Status& status) {
-  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
-         status.message() == "etcdserver: not leader";
+  if (IsReplyOfMember(status)) {
+    return AdvisesRetry(status, ErrorRetry::kAtOtherAddress) ||
+           (AdvisesRetry(status, ErrorRetry::kAtOtherMember) && !IsAmbiguous(status));
+  }
+  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
 }
 
-bool IndicatesLearner(const Status& status) {
-  return status.message() == "etcdserver: rpc not supported for learner";
-}
-
-bool IndicatesOtherCluster(const Status& status) {
-  return status.message() == "etcdserver: this member belongs to another cluster";
+bool AdvisesRetry(const Status& status, ErrorRetry retry) {
+  return !status.ok() && IsReplyOfMember(status) && status.details()->retry == retry;
 }
 
 bool IsReplyOfMember(const Status& status) {
-  return status.ok() || status.message().starts_with("etcdserver:");
+  return status.ok() || (status.details() != nullptr && status.details()->is_from_server);
 }
 
-bool IsTlsRefusal(const Status& status) {
-  if (status.code() != Code::kUnavailable) return false;
-  // These are parts of the explanations in net/tls/.
-  return std::ranges::any_of(kTlsRefusals, [&](std::string_view words) {
-    return status.message().find(words) != std::string_view::npos;
-  });
-}
+bool IsTlsRefusal(const Status& status) { return ErrorKindOf(status) == ErrorKind::kTls; }
 
-bool IsTokenRefusal(const Status& status) {
-  // The last of these errors means that authentication was enabled after the client had learned
-  // that it was off.
-  for (const std::string_view refusal :
-       {"invalid auth token", "revision of auth store is old", "user name is empty"}) {
-    if (status.message().find(refusal) != std::string_view::npos) return true;
-  }
-  return false;
-}
-
-bool IsRefusalAtEntry(const Status& status) {
-  return status.code() == Code::kUnimplemented || status.code() == Code::kResourceExhausted ||
-         status.code() == Code::kPermissionDenied || status.code() == Code::kUnauthenticated;
-}
+bool IsTokenRefusal(const Status& status) { return AdvisesRetry(status, ErrorRetry::kAfterLogin); }
 
 bool IsAmbiguous(const Status& status) {
+  if (!IsReplyOfMember(status)) return !IsTransient(status.code());
   return status.code() == Code::kUnknown || status.code() == Code::kInternal;
 }
 
 Status OutcomeUnknown(const Status& status) {
-  return {status.code(), "outcome unknown: " + std::string(status.message())};
+  if (ErrorKindOf(status) == ErrorKind::kOutcomeUnknown) return status;
+  return WithDetails(status.WithContext("outcome unknown"),
+                     {.kind = ErrorKind::kOutcomeUnknown, .cause = status});
 }
 
 Status OutcomeUnknownIfWrite(Retry retry, const Status& status) {

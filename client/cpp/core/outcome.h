@@ -1,12 +1,14 @@
 // Interprets the end of one attempt: whether the server may have executed the request, and whether
 // a retry can help.
 //
-// docs/reference/api.md describes the same rules for other clients ("The outcome of a write"). Pure
-// functions; any thread may call them.
+// A member says both in the details of its error (docs/design/errors.md). Pure functions; any
+// thread may call them.
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
+#include "api/errors/errors.h"
 #include "base/status.h"
 #include "client/cpp/core/raw.h"
 #include "net/rpc/metadata.h"
@@ -14,13 +16,17 @@
 namespace keel {
 
 enum class Outcome : uint8_t {
-  // The call has its result, or an error that a retry would get again.
+  // The call has its result, or a refusal that its session has recorded.
   kFinal,
+  // A retry would be refused again. That says nothing about other attempts of the same write.
+  kRefused,
   // The request was certainly not executed. Another member, or the same one a little later, may
   // accept it.
   kNotDone,
   // Like kNotDone, and the member cannot be reached.
   kUnreachable,
+  // Like kNotDone, and only another cluster may accept the request.
+  kFenced,
   // The request may have been executed.
   kUnknown,
   // Like kNotDone, and the session accepts the write when all earlier ones have ended.
@@ -33,14 +39,18 @@ enum class Outcome : uint8_t {
   kAnswerLost,
 };
 
+// etcd sends no details, so this finds them from the message. It is the only code that reads the
+// words of an error. A failure that has details, or that is not etcd's, stays as it is.
+[[nodiscard]] Status RecognizeEtcdError(const Status& status);
+// Returns the error for etcd's reason for cancelling a watch.
+[[nodiscard]] Status RecognizeEtcdCancellation(std::string_view reason, bool is_at_creation);
+
 [[nodiscard]] Outcome OutcomeOf(const Status& status, const net::Metadata& trailers);
 
 // Returns whether the leader may have changed.
 [[nodiscard]] bool IndicatesLeaderChange(const Status& status);
-// Returns whether the member is a learner, which does not serve this call.
-[[nodiscard]] bool IndicatesLearner(const Status& status);
-// Returns whether the address now leads to another cluster, which has refused the call unread.
-[[nodiscard]] bool IndicatesOtherCluster(const Status& status);
+// Returns whether a member has sent this error, with this advice for a retry.
+[[nodiscard]] bool AdvisesRetry(const Status& status, ErrorRetry retry);
 // Returns whether a member has sent this result, as opposed to the transport or a proxy.
 [[nodiscard]] bool IsReplyOfMember(const Status& status);
 // Returns whether the client or the member has refused the other's certificate, or their TLS
@@ -48,9 +58,6 @@ enum class Outcome : uint8_t {
 [[nodiscard]] bool IsTlsRefusal(const Status& status);
 // Returns whether a member has refused the token, or wants one.
 [[nodiscard]] bool IsTokenRefusal(const Status& status);
-// Returns whether a member may have refused the request before it looked into the session. Such an
-// error says nothing about other attempts of the same write.
-[[nodiscard]] bool IsRefusalAtEntry(const Status& status);
 // Returns whether the request itself may have caused the error. Such a call gets only a few
 // attempts.
 [[nodiscard]] bool IsAmbiguous(const Status& status);

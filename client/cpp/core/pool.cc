@@ -99,7 +99,8 @@ void EndpointPool::SetListed(const std::vector<std::string>& addresses) {
 }
 
 bool EndpointPool::IsUp(const Endpoint& endpoint) const {
-  return !endpoint.silent && endpoint.down_until_us <= environment_.clock->MonotonicUs();
+  return !endpoint.silent && endpoint.fenced_at_us == 0 &&
+         endpoint.down_until_us <= environment_.clock->MonotonicUs();
 }
 
 EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* not_this) {
@@ -119,7 +120,8 @@ EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* n
     // A silent member would hold the call, so even the one that has just failed is better.
     FindCandidates(route);
     return *std::ranges::min_element(candidates_, {}, [not_this](const Endpoint* endpoint) {
-      return std::tuple(endpoint->silent, endpoint == not_this, endpoint->down_until_us);
+      return std::tuple(endpoint->silent, endpoint == not_this, endpoint->fenced_at_us,
+                        endpoint->down_until_us);
     });
   }
   std::erase_if(candidates_, is_down);
@@ -224,6 +226,18 @@ void EndpointPool::OnSilent(Endpoint* endpoint, Endpoint* successor) {
   endpoint->silent = true;
   if (first_ == endpoint) first_ = successor;
   if (leader_ == endpoint) leader_ = nullptr;
+}
+
+void EndpointPool::OnFenced(Endpoint* endpoint) {
+  endpoint->fenced_at_us = environment_.clock->MonotonicUs();
+  if (leader_ == endpoint) leader_ = nullptr;
+  ForgetFirstIf(endpoint);
+}
+
+bool EndpointPool::AreSeedsFencedSince(uint64_t since_us) const {
+  return std::ranges::all_of(endpoints_, [since_us](const auto& endpoint) {
+    return !endpoint->seed || endpoint->fenced_at_us >= since_us;
+  });
 }
 
 std::string EndpointPool::Names() const {

@@ -3,8 +3,8 @@
 // An endpoint is never removed. If the cluster no longer lists it, it gets no new calls, but its
 // running calls can finish. Each endpoint has two channels, each created at its first use. An
 // endpoint that cannot be reached gets no calls for some time, which grows with each failure,
-// unless there is no other. The same holds while it is silent (core/silence_detector.h). The pool
-// belongs to the client's executor.
+// unless there is no other. The same holds while it is silent (core/silence_detector.h) or fenced.
+// The pool belongs to the client's executor.
 #pragma once
 
 #include <cstdint>
@@ -73,6 +73,8 @@ class EndpointPool {
     uint64_t round_trip_us = 0;
     // When it reported that it has no leader; 0 if its last status named one.
     uint64_t leaderless_at_us = 0;
+    // When it last said that its cluster is fenced; 0 if discovery has found it unfenced since.
+    uint64_t fenced_at_us = 0;
     bool silent = false;
     // The total size of the large requests that are running at it.
     uint64_t upload_bytes = 0;
@@ -114,6 +116,9 @@ class EndpointPool {
   void OnUnreachable(Endpoint* endpoint);
   // With Balance::kPickFirst, `successor` takes the place of the silent member.
   void OnSilent(Endpoint* endpoint, Endpoint* successor);
+  void OnFenced(Endpoint* endpoint);
+  // Returns whether every configured endpoint has said so at or after this time.
+  [[nodiscard]] bool AreSeedsFencedSince(uint64_t since_us) const;
   [[nodiscard]] bool IsUp(const Endpoint& endpoint) const;
 
   // The member that Balance::kPickFirst has picked, or null.

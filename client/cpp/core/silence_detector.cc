@@ -196,8 +196,9 @@ void SilenceDetector::OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& res
   Member& member = members_[endpoint];
   member.is_probing = false;
   // A refusal, such as that of a missing login, shows at least that the member is running.
-  const bool is_learner = IndicatesLearner(result.status);
-  if (OutcomeOf(result.status, result.trailers) != Outcome::kFinal && !is_learner) {
+  const Status status = RecognizeEtcdError(result.status);
+  const bool is_learner = AdvisesRetry(status, ErrorRetry::kAtVoter);
+  if (!status.ok() && OutcomeOf(status, result.trailers) != Outcome::kRefused && !is_learner) {
     if (++member.failures == 1 && member.suspected_us != 0) Probe(endpoint, now_us);
     return;
   }
@@ -209,7 +210,7 @@ void SilenceDetector::OnProbeEnd(Endpoint* endpoint, const net::UnaryResult& res
     environment_.hedging->OnReply(Hedging::Kind::kRead,
                                   {.sent_us = member.probed_us, .received_us = now_us});
   } else {
-    environment_.on_refusal(result.status);
+    environment_.on_refusal(status);
   }
   if (endpoint->silent) {
     if (now_us > member.probed_us + limit_us) return;

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/errors/list.h"
 #include "client/cpp/core/convert.h"
+#include "net/rpc/error_details.h"
 
 namespace keel {
 
@@ -13,10 +15,6 @@ namespace {
 constexpr int64_t kAllWatches = -1;
 // The watch gives up after servers have refused its request this many times in a row.
 constexpr uint32_t kRefusalsMax = 5;
-
-bool IsNetworkFailure(Code code) {
-  return code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kCancelled;
-}
 
 }  // namespace
 
@@ -35,7 +33,7 @@ class Watcher::State::Observer final : public net::CallObserver {
   }
   void OnDone(const Status& status, const net::Metadata& trailers) override {
     if (generation_ != state_->generation_) return;
-    state_->OnStreamDone(status, trailers.Find(net::kNeverSent).has_value());
+    state_->OnStreamDone(RecognizeEtcdError(status), trailers.Find(net::kNeverSent).has_value());
   }
 
  private:
@@ -86,7 +84,7 @@ void Watcher::State::Open() {
   if (core_->login().is_needed()) {
     return core_->login().Await([self = shared_from_this()](const Status& status) {
       // After too many wrong passwords, the member has not checked this one.
-      if (status.code() == Code::kResourceExhausted) return self->OpenLater();
+      if (HasReason(status, ApiError::kTooManyLogins)) return self->OpenLater();
       // A watch outlasts an outage of any length, so a login that times out does not end it.
       status.ok() || status.code() == Code::kDeadlineExceeded ? self->Open() : self->End(status);
     });
@@ -138,7 +136,8 @@ void Watcher::State::OnFailure(const Status& status) {
     return End(contact);
   }
   failed_at_ = stream_.endpoint;
-  if (!IsNetworkFailure(status.code()) && ++setbacks_.refusals == kRefusalsMax) return End(status);
+  const bool may_last = IsAmbiguous(status) || IsTokenRefusal(status);
+  if (may_last && ++setbacks_.refusals == kRefusalsMax) return End(status);
   OpenLater();
 }
 
@@ -170,18 +169,17 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
   core_->OnStreamEnd(stream_.endpoint, status, never_sent);
   if (core_->closing()) return End(Cancelled("the client was closed"));
   if (IsTlsRefusal(status) && core_->pool().AllRefuseTls()) return End(status);
-  switch (status.code()) {
-    case Code::kUnimplemented:
-    case Code::kUnauthenticated:
-    case Code::kPermissionDenied:
-    case Code::kInvalidArgument:
-      return End(status);
-    default:
-      break;
-  }
   // It is not a refusal if the server ended the stream with OK, or never received the request.
-  const bool refused = !status.ok() && !never_sent;
-  OnFailure(refused ? status : Unavailable(std::string(status.message())));
+  if (status.ok() || never_sent) return OnFailure(Unavailable(std::string(status.message())));
+  OnRefusal(status);
+}
+
+void Watcher::State::OnRefusal(const Status& status) {
+  const bool is_final = AdvisesRetry(status, ErrorRetry::kNever) ||
+                        (IsTokenRefusal(status) && !core_->login().IsRefusal(status)) ||
+                        (AdvisesRetry(status, ErrorRetry::kAtOtherCluster) &&
+                         core_->pool().AreSeedsFencedSince(begun_us_));
+  is_final ? End(status) : OnFailure(status);
 }
 
 // ---- messages from the server ----
@@ -248,25 +246,22 @@ bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
     end_header_ = ToHeader(response.header());
   }
   if (!compacted.IsNone()) {
-    End(OutOfRange("the watch has lost revisions from " + std::to_string(next().value()) +
-                   " on: everything below " + std::to_string(compacted.value()) +
-                   " has been compacted"));
+    End(WithKind(OutOfRange("the watch has lost revisions from " + std::to_string(next().value()) +
+                            " on: everything below " + std::to_string(compacted.value()) +
+                            " has been compacted"),
+                 ErrorKind::kCompacted));
     return false;
   }
   const std::string& reason = response.cancel_reason();
-  const bool is_rate_limited = reason.find("etcdserver: too many requests") != std::string::npos;
-  if (is_rate_limited || core_->login().IsRefusal(Unauthenticated(reason))) {
-    OnFailure(Unavailable(reason));
-    return false;
+  Status why = RecognizeEtcdCancellation(reason, response.created());
+  if (response.has_cancel_details()) {
+    // The response has no code.
+    const bool is_denied = response.cancel_details().kind() == api::ErrorDetails::PERMISSION_DENIED;
+    why = net::FromMessage(is_denied ? PermissionDenied(reason) : FailedPrecondition(reason),
+                           response.cancel_details());
   }
-  const bool lasting = reason.find("permission denied") != std::string::npos ||
-                       reason.find("auth") != std::string::npos || response.created();
-  if (lasting) {
-    End(reason.find("permission") != std::string::npos ? PermissionDenied(reason)
-                                                       : FailedPrecondition(reason));
-    return false;
-  }
-  OnFailure(Unknown(reason.empty() ? "the server cancelled the watch without a reason" : reason));
+  core_->OnStreamEnd(stream_.endpoint, why, /*never_sent=*/false);
+  OnRefusal(why);
   return false;
 }
 

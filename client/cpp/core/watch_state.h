@@ -53,6 +53,8 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   void Open();
   // Called when the stream has ended. Opens the next one, or ends the watch if that would not help.
   void OnFailure(const Status& status);
+  // Ends the watch if a member says that no retry can help, and otherwise calls OnFailure.
+  void OnRefusal(const Status& status);
   void OpenLater();
   [[nodiscard]] Payload CreateRequest() const;
   [[nodiscard]] net::Flow OnMessage(std::string_view message);

@@ -29,7 +29,7 @@ add_custom_command(OUTPUT ${messages} DEPENDS ${protos}
 add_library(keel STATIC ${messages})
 add_library(Keel::keel ALIAS keel)
 set_source_files_properties(${messages} PROPERTIES UNITY_GROUP messages)
-foreach(folder base api/releases net net/http2 net/io net/rpc net/tls net/transport
+foreach(folder base api/errors api/releases net net/http2 net/io net/rpc net/tls net/transport
                client/cpp client/cpp/core client/cpp/live)
   file(GLOB files CONFIGURE_DEPENDS ${root}${folder}/*.cc)
   list(FILTER files EXCLUDE REGEX "/(common_templates|http1_session|http_client|[a-z_]*server[a-z_]*)[.]cc$")

@@ -17,16 +17,6 @@ constexpr size_t kAuditTextBytesMax = 512;
 // without any permission could quickly rotate the older lines out of the log.
 constexpr size_t kRefusedLineBytesMax = size_t{4} << 10;
 
-// Compares the messages, because the services for locks and elections replace the code.
-bool IsDenial(const Status& result) {
-  static const Status kDenials[] = {
-      StatusOf(kv::KvError::kPermissionDenied), StatusOf(kv::KvError::kUserEmpty),
-      StatusOf(kv::KvError::kAuthOldRevision),  StatusOf(ApiError::kInvalidAuthToken),
-      StatusOf(ApiError::kAuthFailed),          StatusOf(ApiError::kTooManyLogins)};
-  return std::any_of(std::begin(kDenials), std::end(kDenials),
-                     [&](const Status& denial) { return denial.message() == result.message(); });
-}
-
 // Appends the name of the next member of a JSON object.
 std::string* AddName(std::string* line, std::string_view name) {
   if (line->back() != '{') *line += ',';
@@ -76,7 +66,8 @@ Result<AuditRule> AuditRule::Parse(const std::string& text) {
 }
 
 bool AuditRule::Matches(const RequestSummary& request, const Status& result) const {
-  const bool has_kind = kind.has_value() ? kind == request.request_class.kind : IsDenial(result);
+  const bool has_kind = kind.has_value() ? kind == request.request_class.kind
+                                         : ErrorKindOf(result) == ErrorKind::kDenied;
   if (has_kind && !prefix.has_value()) return true;
   // A write request can also read data, in a transaction or by asking for the previous value.
   return std::any_of(request.keys.begin(), request.keys.end(), [&](const KeyAccess& access) {
@@ -87,7 +78,7 @@ bool AuditRule::Matches(const RequestSummary& request, const Status& result) con
 }
 
 std::string FormatAuditLine(const RequestSummary& request, const Status& result, uint64_t wall_ms) {
-  const bool is_denied = IsDenial(result);
+  const bool is_denied = ErrorKindOf(result) == ErrorKind::kDenied;
   std::string line = "{";
   AddText(AddName(&line, "time"), FormatTimestamp(wall_ms));
   AddText(AddName(&line, "user"), request.user);
@@ -95,19 +86,19 @@ std::string FormatAuditLine(const RequestSummary& request, const Status& result,
   AddText(AddName(&line, "method"), request.method);
   AddText(AddName(&line, "kind"), kKindNames[static_cast<size_t>(request.request_class.kind)]);
   AddText(AddName(&line, "result"), is_denied ? "denied" : result.ok() ? "allowed" : "failed");
-  std::string_view error = result.message();
-  // The details of a crossed bound name the stored value.
-  if (result.code() == Code::kOutOfRange) error = error.substr(0, error.find(" ("));
-  if (!result.ok()) AddText(AddName(&line, "error"), error);
+  // The message about a crossed bound goes on to name the stored value.
+  const Status shown = HasReason(result, ApiError::kOutOfBounds) ? StatusOf(ApiError::kOutOfBounds)
+                       : HasReason(result, ApiError::kOverflow)  ? StatusOf(ApiError::kOverflow)
+                                                                 : result;
+  if (!result.ok()) AddText(AddName(&line, "error"), shown.message());
   if (!request.arguments.empty()) {
     *AddName(&line, "arguments") += '{';
     for (const auto& [name, value] : request.arguments) AddText(AddName(&line, name), value);
     line += '}';
   }
   if (!request.keys.empty()) {
-    const bool is_refused =
-        is_denied || result.code() == Code::kInvalidArgument ||
-        result.message().starts_with(StatusOf(ApiError::kTooManyRequests).message());
+    const bool is_refused = is_denied || result.code() == Code::kInvalidArgument ||
+                            DetailsOf(result).retry == ErrorRetry::kLater;
     AddAccesses(&line, request.keys, is_refused ? kRefusedLineBytesMax : SIZE_MAX);
   }
   return line + "}\n";

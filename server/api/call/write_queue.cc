@@ -12,11 +12,22 @@ namespace keel::server_api {
 
 namespace {
 
-Result<node::Applied> ResultOf(node::ProposalOutcome&& outcome) {
+// A session records each refusal of a command that it has admitted. A command that an operator has
+// voided does not reach its session, so an earlier attempt may have been executed.
+bool IsRecordedBySession(const Status& refusal) {
+  const ErrorDetails& details = *refusal.details();
+  return details.retry == ErrorRetry::kNever && details.effect == ErrorEffect::kNotByThisAttempt &&
+         !HasReason(refusal, ApiError::kSessionWrongUser) && !HasReason(refusal, ApiError::kVoided);
+}
+
+Result<node::Applied> ResultOf(node::ProposalOutcome&& outcome, bool has_session) {
   if (const auto* dropped = std::get_if<node::Dropped>(&outcome)) return StatusOf(*dropped);
   if (const auto* unknown = std::get_if<node::Unknown>(&outcome)) return StatusOf(*unknown);
   auto& applied = std::get<node::Applied>(outcome);
-  if (applied.outcome.error != kv::KvError::kNone) return StatusOf(applied.outcome);
+  if (applied.outcome.error != kv::KvError::kNone) {
+    const Status refusal = StatusOf(applied.outcome);
+    return has_session && IsRecordedBySession(refusal) ? AsRecorded(refusal) : refusal;
+  }
   if (applied.outcome.is_partial) return StatusOf(kv::KvError::kSessionAnswerDropped);
   return std::move(applied);
 }
@@ -39,7 +50,10 @@ void WriteQueue::Add(const Proposal& proposal, ProposeDone done) {
 
 void WriteQueue::Enqueue(const Proposal& proposal, ProposeDone done) {
   KEEL_CHECK(context_->client_thread().IsCurrent()) << "only the client thread may propose";
-  const auto at = open_.insert(open_.end(), {.done = std::move(done), .reply = proposal.reply});
+  const auto at =
+      open_.insert(open_.end(), {.done = std::move(done),
+                                 .reply = proposal.reply,
+                                 .has_session = !proposal.command.origin.session.IsNone()});
   auto on_outcome = [this, context = context_, at](node::ProposalOutcome outcome) {
     // The outcome is on the heap because g++ 12 wrongly reports a variant that is moved within a
     // lambda as uninitialised.
@@ -63,7 +77,7 @@ void WriteQueue::Finish(std::list<Open>::iterator at, node::ProposalOutcome&& ou
     const uint64_t now_ms = is_applied ? 0 : context_->clock().MonotonicMs();
     std::visit([&](const auto& ended) { open.reply->trace()->Note(ended.times, now_ms); }, outcome);
   }
-  std::move(open.done)(ResultOf(std::move(outcome)));
+  std::move(open.done)(ResultOf(std::move(outcome), open.has_session));
 }
 
 void WriteQueue::Close() {

@@ -32,6 +32,7 @@ class WriteQueue {
   struct Open {
     ProposeDone done;
     std::optional<Reply> reply;
+    bool has_session = false;
   };
 
   void Enqueue(const Proposal& proposal, ProposeDone done);

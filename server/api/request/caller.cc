@@ -5,6 +5,7 @@
 
 #include "base/numbers.h"
 #include "base/text.h"
+#include "net/rpc/error_details.h"
 #include "net/transport/grpc_wire.h"
 #include "server/api/translate/errors.h"
 
@@ -37,7 +38,8 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   caller.requires_leader = context.metadata.Find("hasleader") == std::string_view("true");
   caller.wants_chunks = context.metadata.Find("keel-snapshot") == std::string_view("chunks");
   caller.accepts_old_state = context.metadata.Find("keel-old-state") == std::string_view("true");
-  caller.wants_details = context.metadata.Find("keel-details") == std::string_view("true");
+  caller.wants_details = net::WantsErrorDetails(context.path, context.metadata);
+  caller.avoids_fenced = context.metadata.Find("keel-avoid-fenced") == std::string_view("true");
   caller.wants_heartbeats = context.metadata.Find("keel-heartbeat") == std::string_view("true");
   caller.token = TokenOf(context.metadata);
   // As in etcd, ignore the client certificate of a JSON gateway request, because it may belong to a

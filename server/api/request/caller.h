@@ -28,9 +28,10 @@ struct Caller {
   bool wants_chunks = false;
   // Set by `keel-old-state: true`: a member that is still catching up may describe itself.
   bool accepts_old_state = false;
-  // Set by `keel-details: true`: a denial may name the user and the key. etcd's clients know an
-  // error only by its exact message.
+  // The call's failure gets details (net/rpc/error_details.h), so a denial is worth explaining.
   bool wants_details = false;
+  // Set by `keel-avoid-fenced: true`: a fenced member refuses even the calls that it could serve.
+  bool avoids_fenced = false;
   // Set by `keel-heartbeat: true`: watchers with progress_notify get a message every 3 s.
   bool wants_heartbeats = false;
   // An error if the metadata is invalid.

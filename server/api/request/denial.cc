@@ -1,6 +1,7 @@
 #include "server/api/request/denial.h"
 
 #include <string>
+#include <utility>
 
 #include "base/bytes.h"
 #include "server/api/translate/errors.h"
@@ -9,12 +10,11 @@ namespace keel::server_api {
 
 namespace {
 
-// Clients know errors by their words, so a key must not be able to spell those of another error.
 std::string QuoteShort(std::string_view bytes) {
   constexpr size_t kShownBytesMax = 200;
   std::string text = "\"";
   for (const char c : ToPrintable(bytes.substr(0, kShownBytesMax), kShownBytesMax))
-    text += c == ' ' ? "\\x20" : c == '"' ? "\\\"" : std::string(1, c);
+    text += c == '"' ? "\\\"" : std::string(1, c);
   return text + (bytes.size() > kShownBytesMax ? "\"..." : "\"");
 }
 
@@ -47,16 +47,16 @@ std::optional<KeyAccess> FindDenied(const kv::AuthState& auth, const Caller& cal
   return FindDenied(auth, caller, summary.keys);
 }
 
-// The services for locks and elections replace the code.
 bool NeedsExplanation(const Status& failure, const Caller& caller) {
-  return caller.wants_details &&
-         failure.message() == StatusOf(kv::KvError::kPermissionDenied).message();
+  return caller.wants_details && HasReason(failure, ApiError::kPermissionDenied);
 }
 
 Status ExplainDenial(Status failure, const kv::AuthState& auth, const Caller& caller,
                      const std::optional<KeyAccess>& denied) {
   if (!NeedsExplanation(failure, caller)) return failure;
-  std::string text = std::string(failure.message()) + ": user " + QuoteShort(caller.origin.user);
+  ErrorDetails details = DetailsOf(failure);
+  std::string& text = details.explanation;
+  text = "user " + QuoteShort(caller.origin.user);
   const std::string& path = caller.method->path;
   if (auth.CheckUser(caller.origin) == kv::KvError::kPermissionDenied) {
     text += " does not exist";
@@ -65,13 +65,14 @@ Status ExplainDenial(Status failure, const kv::AuthState& auth, const Caller& ca
             : denied->reads ? " may not read or write "
                             : " may not write ";
     text += DescribeKeys(denied->keys);
+    details.key = denied->keys.begin.substr(0, kErrorKeyBytesMax);
   } else if (caller.needs_root || caller.method->usual.kind == RequestKind::kAdmin) {
     text += " needs the role root for " + path.substr(path.rfind('/') + 1);
   } else {
     text += " may not access all keys that this " + path.substr(path.rfind('/') + 1) +
             " involves, such as the keys of its lease";
   }
-  return {failure.code(), text};
+  return WithDetails(failure, std::move(details));
 }
 
 }  // namespace keel::server_api

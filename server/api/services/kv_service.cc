@@ -273,9 +273,11 @@ class TxnScan final : public Scan {
       if (!bytes.ok()) return ReadFailure(bytes.status());
       if (reader_->held_bytes() > read_bytes_max) {
         if (read_bytes_max == reply_bytes_max) return StatusOf(kv::KvError::kAnswerTooLarge);
-        return ResourceExhausted("etcdserver: the transaction reads more than " +
-                                 std::to_string(read_bytes_max) +
-                                 " bytes: use smaller ranges, or raise max-txn-read-bytes");
+        return WithKind(
+            ResourceExhausted("etcdserver: the transaction reads more than " +
+                              std::to_string(read_bytes_max) +
+                              " bytes: use smaller ranges, or raise max-txn-read-bytes"),
+            ErrorKind::kInvalidArgument);
       }
       slice->CountStep(*bytes);
       // Other scans can start their reads of the disk meanwhile.

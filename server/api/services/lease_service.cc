@@ -46,7 +46,7 @@ void Grant(const PartsPtr& parts, const pb::LeaseGrantRequest& message, const Ca
         if (!applied.ok()) {
           // Another lease has the random id by chance, so try again with a new one. In a session
           // that is not possible, because the command must take effect only once.
-          const bool taken = applied.status() == StatusOf(kv::KvError::kLeaseExists);
+          const bool taken = HasReason(applied.status(), ApiError::kLeaseExists);
           if (chosen && taken && caller.origin.session.IsNone()) {
             return Grant(parts, message, caller, reply);
           }

@@ -104,7 +104,7 @@ void Proposer::Refuse(const Proposal& proposal, const Status& why, ProposeDone d
   Proposal invalid{.command = {origin, kv::SessionOpenOp()}, .reply = proposal.reply};
   invalid.Encode();
   writes_->Add(invalid, [why, done = std::move(done)](Result<node::Applied> applied) mutable {
-    if (applied.status() == StatusOf(kv::KvError::kBadCommand)) return std::move(done)(why);
+    if (HasReason(applied.status(), ApiError::kBadCommand)) return std::move(done)(AsRecorded(why));
     std::move(done)(std::move(applied));
   });
 }
@@ -154,7 +154,7 @@ void Proposer::Enqueue(Proposal* proposal, ProposeDone done) {
 void Proposer::FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied,
                               ProposeDone done) {
   kv::Command& command = proposal->command;
-  if (applied.ok() || !command.is_trial || applied.status() != StatusOf(kv::KvError::kOverBudget)) {
+  if (!command.is_trial || !HasReason(applied.status(), ApiError::kOverBudget)) {
     return std::move(done)(std::move(applied));
   }
   proposal->RestoreOperation();

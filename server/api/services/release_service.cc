@@ -107,8 +107,8 @@ struct RunningStep {
 };
 
 Status ExplainStepFailure(const Status& failure) {
-  const bool is_too_large = failure == StatusOf(kv::KvError::kTooManyOps) ||
-                            failure == StatusOf(ApiError::kRequestTooLarge);
+  const bool is_too_large =
+      HasReason(failure, ApiError::kTooManyOps) || HasReason(failure, ApiError::kRequestTooLarge);
   if (!is_too_large) return failure;
   return FailedPrecondition(
       "the config does not fit into one transaction, which by default holds 4,000 keys and 1.5 MB: "

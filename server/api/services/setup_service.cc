@@ -168,9 +168,9 @@ void AnswerJoin(const PartsPtr& parts, const Join& join) {
 
 // These refusals may pass in a moment, and the code tells the host to try again.
 Status ExplainRefusedJoin(const Status& status, const node::Joiner& joiner) {
-  if (status == StatusOf(ApiError::kPeerUrlExists) || status == StatusOf(ApiError::kMemberNotFound))
+  if (HasReason(status, ApiError::kPeerUrlExists) || HasReason(status, ApiError::kMemberNotFound))
     return Aborted("the members have changed meanwhile: repeat the command");
-  if (status != StatusOf(ApiError::kUnhealthy)) return status;
+  if (!HasReason(status, ApiError::kUnhealthy)) return status;
   return Aborted(joiner.replaces.empty()
                      ? "a member is down, so another voter could cost the cluster its majority: "
                        "start that member, or add --replace with its name"

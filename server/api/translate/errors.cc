@@ -1,6 +1,7 @@
 #include "server/api/translate/errors.h"
 
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "base/bytes.h"
@@ -8,31 +9,6 @@
 namespace keel::server_api {
 
 namespace {
-
-struct Row {
-  Code code;
-  const char* words;
-};
-
-constexpr Row kRows[] = {
-#define KEEL_API_ERROR_ROW(name, code, text) {Code::code, "etcdserver: " text},
-    KEEL_API_ERROR_LIST(KEEL_API_ERROR_ROW)
-#undef KEEL_API_ERROR_ROW
-#define KEEL_API_BARE_ERROR_ROW(name, code, text) {Code::code, text},
-        KEEL_API_BARE_ERROR_LIST(KEEL_API_BARE_ERROR_ROW)
-#undef KEEL_API_BARE_ERROR_ROW
-};
-
-Row RowOf(kv::KvError error) {
-  switch (error) {
-#define KEEL_KV_ERROR_ROW(name, number, code, text) \
-  case kv::KvError::name:                           \
-    return {Code::code, "etcdserver: " text};
-    KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_ROW)
-#undef KEEL_KV_ERROR_ROW
-  }
-  return kRows[static_cast<size_t>(ApiError::kBadRequest)];
-}
 
 ApiError ErrorOf(node::DropReason reason) {
   switch (reason) {
@@ -54,9 +30,11 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kBadRequest;
     case node::DropReason::kShuttingDown:
       return ApiError::kStopped;
-    case node::DropReason::kConfigRefused:
     case node::DropReason::kNoSpace:
+      return ApiError::kNoSpace;
     case node::DropReason::kShortOfSpace:
+      return ApiError::kShortOfSpace;
+    case node::DropReason::kConfigRefused:
       break;
   }
   return ApiError::kUnhealthy;
@@ -118,34 +96,24 @@ ApiError ErrorOf(raft::ConfigRefusal refusal) {
 
 }  // namespace
 
-Status StatusOf(ApiError error) {
-  const Row& row = kRows[static_cast<size_t>(error)];
-  return {row.code, row.words};
-}
-
-Status StatusOf(kv::KvError error) {
-  if (error == kv::KvError::kNone) return Status();
-  const Row row = RowOf(error);
-  return {row.code, row.words};
-}
+Status StatusOf(kv::KvError error) { return StatusOf(static_cast<ApiError>(error)); }
 
 Status StatusOf(const kv::Outcome& outcome) {
   constexpr size_t kShownKeyBytesMax = 255;
   const auto* refused = std::get_if<kv::RefusedKey>(&outcome.answer);
   if (refused == nullptr) return StatusOf(outcome.error);
-  const Row row = RowOf(outcome.error);
-  const std::string details = refused->details.empty() ? "" : " (" + refused->details + ")";
-  return {row.code,
-          row.words + details + ": key \"" + ToPrintable(refused->key, kShownKeyBytesMax) + "\""};
+  const std::string words = refused->details.empty() ? "" : " (" + refused->details + ")";
+  const Status error =
+      StatusOf(static_cast<ApiError>(outcome.error),
+               words + ": key \"" + ToPrintable(refused->key, kShownKeyBytesMax) + "\"");
+  ErrorDetails details = DetailsOf(error);
+  details.key = refused->key;
+  details.index = refused->index;
+  return WithDetails(error, std::move(details));
 }
 
 Status StatusOf(const node::Dropped& dropped) {
   if (dropped.reason == node::DropReason::kConfigRefused) return StatusOf(dropped.config);
-  if (dropped.reason == node::DropReason::kNoSpace) return StatusOf(kv::KvError::kNoSpace);
-  if (dropped.reason == node::DropReason::kShortOfSpace) {
-    return TooManyRequests(
-        "mvcc: database space exceeded, as a disk is nearly full: delete keys or free disk space");
-  }
   return StatusOf(ErrorOf(dropped.reason));
 }
 
@@ -167,8 +135,14 @@ Status StatusOf(raft::ReadRefusal refusal) {
   return StatusOf(ApiError::kTimeout);
 }
 
+Status AsRecorded(const Status& refusal) {
+  ErrorDetails details = DetailsOf(refusal);
+  details.effect = ErrorEffect::kNone;
+  return WithDetails(refusal, std::move(details));
+}
+
 Status TooManyRequests(const std::string& reason) {
-  return ResourceExhausted(reason).WithContext(StatusOf(ApiError::kTooManyRequests).message());
+  return StatusOf(ApiError::kTooManyRequests, ": " + reason);
 }
 
 Status Unmapped(const Status& failure) { return Unknown(std::string(failure.message())); }
@@ -190,7 +164,7 @@ std::string GoErrorText(const Status& failure) {
 
 Status AsEtcdClientError(const Status& failure) {
   const bool stays = failure.ok() || failure.code() == Code::kUnavailable;
-  return stays ? failure : Unmapped(failure);
+  return stays ? failure : WithDetails(Unmapped(failure), DetailsOf(failure));
 }
 
 }  // namespace keel::server_api

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "net/rpc/error_details.h"
 #include "net/services/proto_call.h"
 #include "server/api/call/accounting.h"
 #include "server/api/request/denial.h"
@@ -110,25 +111,29 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   const kv::KeyRange& keys = wanted.keys;
   // As in etcd, a negative revision counts as compacted, even if nothing was compacted yet (etcd
   // 20693).
-  if (request.start_revision() < 0) return Refuse(StatusOf(kv::KvError::kCompacted).message());
+  if (request.start_revision() < 0)
+    return Refuse(StatusOf(ApiError::kCompacted), Wording::kMessage);
   if (!keys.IsSingle() && !keys.IsOpen() && keys.end <= keys.begin) {
-    return Refuse("mvcc: watcher range is empty");
+    return Refuse(InvalidArgument("mvcc: watcher range is empty"), Wording::kMessage);
   }
   const ViewPtr view = context_->view();
   Accounting accounting(context_.get(), caller_, &request);
   Status refused = CheckPermission(*view, keys);
   if (refused.ok()) refused = accounting.CountRequest(request.ByteSizeLong());
   accounting.Audit(refused);
-  if (!refused.ok()) return Refuse(DescribeRefusal(refused, keys));
+  if (!refused.ok()) return Refuse(ExplainRefusal(refused, keys));
   int64_t id = request.watch_id();
   if (id == 0) {
     while (watchers_.contains(next_id_) || compacted_ids_.erase(next_id_) != 0) ++next_id_;
     id = next_id_++;
   } else if (watchers_.contains(id)) {
-    return Refuse("mvcc: duplicate watch ID provided on the WatchStream");
+    return Refuse(InvalidArgument("mvcc: duplicate watch ID provided on the WatchStream"),
+                  Wording::kMessage);
   }
   if (watchers_.size() + compacted_ids_.size() >= kWatchersMax)
-    return Refuse("the stream has too many watchers: cancel some, or open another stream");
+    return Refuse(
+        InvalidArgument("the stream has too many watchers: cancel some, or open another stream"),
+        Wording::kMessage);
   for (const int filter : request.filters()) {
     wanted.without_puts |= filter == pb::WatchCreateRequest::NOPUT;
     wanted.without_deletes |= filter == pb::WatchCreateRequest::NODELETE;
@@ -140,7 +145,7 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
   const bool is_compacted = wanted.start < view->compacted();
   if (!is_compacted) refused = memory_.TryResize(memory_.size_bytes() + WatcherBytes(keys));
-  if (!refused.ok()) return Refuse(GoErrorText(refused));
+  if (!refused.ok()) return Refuse(refused);
   pb::WatchResponse created = Head(id, now);
   created.set_created(true);
   Send(created);
@@ -164,9 +169,9 @@ Status WatchStream::CheckPermission(const kv::ReadView& view, const kv::KeyRange
   return StatusOf(view.auth().CheckKeys(caller_.origin, keys, kv::AuthState::Access::kRead));
 }
 
-std::string WatchStream::DescribeRefusal(const Status& why, const kv::KeyRange& keys) const {
-  return GoErrorText(ExplainDenial(why, context_->view()->auth(), caller_,
-                                   KeyAccess{.keys = keys, .reads = true}));
+Status WatchStream::ExplainRefusal(const Status& why, const kv::KeyRange& keys) const {
+  return ExplainDenial(why, context_->view()->auth(), caller_,
+                       KeyAccess{.keys = keys, .reads = true});
 }
 
 // Events must not reach a client whose permission was withdrawn before they happened.
@@ -181,7 +186,7 @@ void WatchStream::CancelForbidden(const kv::ReadView& view) {
   }
   for (const int64_t id : forbidden) {
     const kv::KeyRange& keys = watchers_.at(id).keys;
-    Cancel(id, DescribeRefusal(CheckPermission(view, keys), keys));
+    Cancel(id, ExplainRefusal(CheckPermission(view, keys), keys));
   }
 }
 
@@ -194,15 +199,22 @@ void WatchStream::SendCompacted(int64_t watch_id, Revision compacted, std::strin
   Send(canceled);
 }
 
-void WatchStream::Refuse(std::string_view why) {
+void WatchStream::SetCancelReason(const Status& why, Wording wording,
+                                  pb::WatchResponse* response) const {
+  const bool is_plain = wording == Wording::kMessage || caller_.wants_details;
+  response->set_cancel_reason(is_plain ? std::string(why.message()) : GoErrorText(why));
+  if (caller_.wants_details) *response->mutable_cancel_details() = net::ToMessage(why);
+}
+
+void WatchStream::Refuse(const Status& why, Wording wording) {
   pb::WatchResponse refused = Head(kNoWatcher, context_->view()->revision());
   refused.set_created(true);
   refused.set_canceled(true);
-  refused.set_cancel_reason(std::string(why));
+  SetCancelReason(why, wording, &refused);
   Send(refused);
 }
 
-void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
+void WatchStream::Cancel(int64_t watch_id, const Status& why) {
   compacted_ids_.erase(watch_id);
   const auto found = watchers_.find(watch_id);
   if (found == watchers_.end()) return;
@@ -211,7 +223,7 @@ void WatchStream::Cancel(int64_t watch_id, std::string_view why) {
   watchers_.erase(found);
   pb::WatchResponse canceled = Head(watch_id, context_->view()->revision());
   canceled.set_canceled(true);
-  canceled.set_cancel_reason(std::string(why));
+  if (!why.ok()) SetCancelReason(why, Wording::kGoError, &canceled);
   Send(canceled);
 }
 
@@ -266,7 +278,7 @@ void WatchStream::End(const Status& why) {
 // Clients of watches look for such errors in the reason of a cancellation.
 void WatchStream::EndLogin(const Status& why) {
   caller_.unidentified = why;
-  while (!watchers_.empty()) Cancel(watchers_.begin()->first, GoErrorText(why));
+  while (!watchers_.empty()) Cancel(watchers_.begin()->first, why);
   Pump();
 }
 

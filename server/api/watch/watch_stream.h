@@ -58,12 +58,16 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   };
 
   void Create(const etcdserverpb::WatchCreateRequest& request);
-  void Refuse(std::string_view why);
+  // etcd words some reasons for cancelling a watch as plain messages, and others as errors of Go.
+  enum class Wording : uint8_t { kMessage, kGoError };
+  void SetCancelReason(const Status& why, Wording wording,
+                       etcdserverpb::WatchResponse* response) const;
+  void Refuse(const Status& why, Wording wording = Wording::kGoError);
   [[nodiscard]] Status CheckPermission(const kv::ReadView& view, const kv::KeyRange& keys) const;
-  [[nodiscard]] std::string DescribeRefusal(const Status& why, const kv::KeyRange& keys) const;
+  [[nodiscard]] Status ExplainRefusal(const Status& why, const kv::KeyRange& keys) const;
   void CancelForbidden(const kv::ReadView& view);
   void SendCompacted(int64_t watch_id, Revision compacted, std::string_view why = {});
-  void Cancel(int64_t watch_id, std::string_view why = {});
+  void Cancel(int64_t watch_id, const Status& why = {});
   // Frees all that the watcher has outside this stream.
   void Release(const Watcher& watcher);
   void Enqueue(int64_t watch_id, Watcher* watcher);

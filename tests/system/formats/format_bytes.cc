@@ -179,9 +179,9 @@ void PrintOutcomes() {
   for (const kv::OutcomeValue& answer : answers) {
     Print("outcome", kv::EncodeOutcome({.revision = Revision(9), .answer = answer}));
   }
-#define KEEL_PRINT_ERROR(name, number, code, text) \
+#define KEEL_PRINT_ERROR(name, number, code, kind, handling, text) \
   Print("outcome/" #name, kv::EncodeOutcome({.error = kv::KvError::name}));
-  KEEL_KV_ERROR_LIST(KEEL_PRINT_ERROR)
+  KEEL_STORE_ERROR_LIST(KEEL_PRINT_ERROR)
 #undef KEEL_PRINT_ERROR
 }
 

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "api/errors/errors.h"
 #include "base/ids.h"
 #include "base/result.h"
 
@@ -64,33 +65,10 @@ struct KeyRange {
   friend auto operator<=>(const KeyRange&, const KeyRange&) = default;
 };
 
-// The kinds of error that the libraries of all languages tell apart (docs/reference/clients.md).
-enum class ErrorKind : uint8_t {
-  kNone,
-  kUnavailable,  // nothing was written
-  kOutcomeUnknown,
-  kInvalidArgument,
-  kDenied,  // a permission is missing, or the login has failed
-  kTls,
-  kCompacted,
-  kOutOfRange,  // of a counter, or of a sum in a row
-  kAlreadyExists,
-  kNotFound,       // a table, a queue or a row
-  kNotAsExpected,  // a row lacks the value that an update expects
-  kClaimLost,
-  kLeaseNotFound,
-  kUnsupported,     // the server is etcd
-  kConflict,        // of a transaction, until its timeout
-  kClosed,          // the client was closed, or the operation was cancelled
-  kClusterChanged,  // a restore has ended a watch, a lease, or a lock
-  kNoSpace,         // the quota is reached, or a disk is nearly full
-  kOther,
-};
-[[nodiscard]] ErrorKind ErrorKindOf(const Status& status);
+// ErrorKindOf() returns the kind of a Status, and DetailsOf() also its key and its index.
 
-// True if the write may have taken effect and the client cannot find out. The message of such a
-// Status begins with "outcome unknown". Any other error of a write means that it did not take
-// effect, except CANCELLED, which the caller has requested.
+// True if the write may have taken effect and the client cannot find out. Any other error of a
+// write means that it did not take effect, except CANCELLED, which the caller has requested.
 [[nodiscard]] bool IsOutcomeUnknown(const Status& status);
 // Returns whether a server refused a transaction as too large. It may accept smaller parts.
 [[nodiscard]] bool IsTooLarge(const Status& status);
@@ -106,6 +84,7 @@ class Error : public std::runtime_error {
 
   [[nodiscard]] const Status& status() const { return status_; }
   [[nodiscard]] ErrorKind kind() const { return ErrorKindOf(status_); }
+  [[nodiscard]] ErrorDetails details() const { return DetailsOf(status_); }
 
  private:
   Status status_;

@@ -66,9 +66,16 @@ Json ToJson(const Status& error) {
       {ErrorKind::kUnsupported, "unsupported"},
       {ErrorKind::kConflict, "conflict"},
       {ErrorKind::kClosed, "closed"},
-      {ErrorKind::kNoSpace, "other"},
+      {ErrorKind::kNoSpace, "no_space"},
+      {ErrorKind::kReadOnly, "read_only"},
+      {ErrorKind::kFenced, "fenced"},
       {ErrorKind::kOther, "other"}};
-  return {{"error", names.at(ErrorKindOf(error))}, {"message", error.ToString()}};
+  const ErrorDetails details = DetailsOf(error);
+  return {{"error", names.at(details.kind)},
+          {"message", error.ToString()},
+          {"reason", details.reason},
+          {"key", details.key},
+          {"index", details.index}};
 }
 
 KeyRange RangeOf(const Json& request) {

@@ -97,8 +97,8 @@ TEST(Outcome, DecodesItsEncoding) {
 
 // A session stores the outcome of a refused write too, and every member decodes it at its start.
 TEST(Outcome, DecodesEveryError) {
-#define KEEL_KV_ERROR_VALUE(name, number, code, text) KvError::name,
-  constexpr KvError kErrors[] = {KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_VALUE)};
+#define KEEL_KV_ERROR_VALUE(name, ...) KvError::name,
+  constexpr KvError kErrors[] = {KEEL_STORE_ERROR_LIST(KEEL_KV_ERROR_VALUE)};
 #undef KEEL_KV_ERROR_VALUE
   for (const KvError error : kErrors) {
     const Outcome outcome{.error = error};

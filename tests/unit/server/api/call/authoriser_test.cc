@@ -84,7 +84,7 @@ TEST_F(AuthoriserTest, ACallerThatRequiresALeaderIsRefusedWithoutOne) {
   cluster_.Kill(2);
   ASSERT_TRUE(cluster_.RunUntil([&] { return node().status().leader.IsNone(); }));
   EXPECT_EQ(authoriser_.CheckCaller(strict, server_api::Learners::kServed),
-            server_api::StatusOf(server_api::ApiError::kNoLeader));
+            server_api::StatusOf(ApiError::kNoLeader));
   EXPECT_EQ(authoriser_.CheckCaller({}, server_api::Learners::kRefused), Status());
 }
 

@@ -62,7 +62,7 @@ TEST_F(ReadQueueTest, ReadsFailWithoutAMajority) {
 TEST_F(ReadQueueTest, ReadsBeyondTheLimitAreRefusedUntilThereIsRoom) {
   Add(server_api::ReadQueue::kWaitingMax + 1);
   ASSERT_TRUE(AwaitViews(server_api::ReadQueue::kWaitingMax + 1));
-  EXPECT_EQ(views_[0].status(), server_api::StatusOf(server_api::ApiError::kTooManyRequests));
+  EXPECT_EQ(views_[0].status(), server_api::StatusOf(ApiError::kTooManyRequests));
   EXPECT_TRUE(views_[1].ok());
   views_.clear();
   Add(1);

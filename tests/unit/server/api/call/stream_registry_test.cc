@@ -43,7 +43,7 @@ TEST_F(StreamRegistryTest, StopEndsAllStreams) {
   EXPECT_FALSE(streams_.is_stopped());
   streams_.Stop();
   EXPECT_TRUE(streams_.is_stopped());
-  EXPECT_EQ(first_.ended, server_api::StatusOf(server_api::ApiError::kStopped));
+  EXPECT_EQ(first_.ended, server_api::StatusOf(ApiError::kStopped));
   EXPECT_EQ(second_.ended, first_.ended);
 }
 
@@ -61,7 +61,7 @@ TEST_F(StreamRegistryTest, OnlyStreamsThatRequireALeaderEndAfterThreeTimeoutsWit
   cluster_.RunFor(3 * context_->options().election_timeout_ms * 1'000 - 1);
   EXPECT_FALSE(first_.ended.has_value());
   ASSERT_TRUE(cluster_.RunUntil([&] { return first_.ended.has_value(); }));
-  EXPECT_EQ(first_.ended, server_api::StatusOf(server_api::ApiError::kNoLeader));
+  EXPECT_EQ(first_.ended, server_api::StatusOf(ApiError::kNoLeader));
   EXPECT_FALSE(second_.ended.has_value());
 }
 

@@ -41,7 +41,7 @@ TEST(Sessions, ASequenceNumberOfAnotherKindOfRequestIsRefused) {
   remove.set_key("k");
   EXPECT_EQ(cluster.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", remove, 0, first)
                 .status,
-            server_api::StatusOf(server_api::ApiError::kBadSession));
+            server_api::StatusOf(ApiError::kBadSession));
 }
 
 TEST(Sessions, ARepeatedCommandTakesEffectOnce) {
@@ -83,7 +83,7 @@ TEST(Sessions, RefusesInvalidSessionMetadata) {
     metadata.Add({"keel-sequence", sequence});
     metadata.Add({"keel-nonce", "7"});
     EXPECT_EQ(PutWithMetadata(&cluster, metadata).status,
-              server_api::StatusOf(server_api::ApiError::kBadSession))
+              server_api::StatusOf(ApiError::kBadSession))
         << sequence;
   }
   net::Metadata alone;

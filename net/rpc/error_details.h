@@ -1,0 +1,38 @@
+// Converts the details of an error (api/errors/errors.h) to and from their forms on the wire.
+//
+// Pure functions; any thread may call them.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+#include "net/rpc/metadata.h"
+
+namespace keel::api {
+class ErrorDetails;
+}  // namespace keel::api
+
+namespace keel::net {
+
+inline constexpr std::string_view kDetailsTrailer = "grpc-status-details-bin";
+inline constexpr std::string_view kDetailsType = "keel.api.ErrorDetails";
+
+// Returns whether the failure of this call gets details. A call of etcd's API must ask for them:
+// etcd's Go client compares whole errors, and would not recognise one with details.
+[[nodiscard]] bool WantsErrorDetails(std::string_view path, const Metadata& metadata);
+
+// ---- for servers ----
+
+[[nodiscard]] api::ErrorDetails ToMessage(const Status& failure);
+// Returns the value of kDetailsTrailer, which repeats the code and `message`.
+[[nodiscard]] std::string EncodeDetailsTrailer(const Status& failure, std::string_view message);
+
+// ---- for clients ----
+
+// Each returns the failure with these details, and with their explanation in its message.
+[[nodiscard]] Status FromMessage(const Status& failure, const api::ErrorDetails& message);
+// A trailer that holds no details of Keel changes nothing.
+[[nodiscard]] Status DecodeDetailsTrailer(const Status& failure, std::string_view trailer);
+
+}  // namespace keel::net

@@ -102,6 +102,7 @@ nav:
       - Failover: docs/design/failover.md
       - Tables and queues: docs/design/tables.md
       - Transactions: docs/design/transactions.md
+      - Errors: docs/design/errors.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Releases and services: docs/design/config_and_services.md

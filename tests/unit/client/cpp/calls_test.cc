@@ -32,7 +32,7 @@ TEST(Calls, AWriteWithAnUnknownOutcomeIsRepeatedWithItsSequenceNumber) {
   FakeMembers members(3);
   int sent = 0;
   members.Serve(kPut, [&](const ReceivedRequest& /*received*/) {
-    if (++sent <= 2) return Answer{.status = Unavailable("etcdserver: request timed out")};
+    if (++sent <= 2) return Answer{.status = StatusOf(ApiError::kTimeout)};
     return PutDone();
   });
   const Client client(members.ClientOptions());
@@ -53,7 +53,7 @@ TEST(Calls, AReadOnlyTransactionIsRepeatedWithoutASequenceNumber) {
   FakeMembers members(3);
   int sent = 0;
   members.Serve(kTxn, [&](const ReceivedRequest& /*received*/) {
-    if (++sent <= 2) return Answer{.status = Unavailable("etcdserver: request timed out")};
+    if (++sent <= 2) return Answer{.status = StatusOf(ApiError::kTimeout)};
     return Answer{.message = etcdserverpb::TxnResponse().SerializeAsString()};
   });
   const Client client(members.ClientOptions());
@@ -73,7 +73,7 @@ TEST(Calls, AReadOnlyTransactionIsRepeatedWithoutASequenceNumber) {
 TEST(Calls, WithoutASessionAWriteWithAnUnknownOutcomeIsNotRepeated) {
   FakeMembers members(3);
   members.Serve(kPut, [](const ReceivedRequest& /*received*/) {
-    return Answer{.status = Unavailable("etcdserver: request timed out")};
+    return Answer{.status = StatusOf(ApiError::kTimeout)};
   });
   members.Serve("/keel.api.Session/Open", [](const ReceivedRequest& /*received*/) {
     return Answer{.status = Unimplemented("unknown service keel.api.Session")};
@@ -111,7 +111,7 @@ TEST(Calls, AWriteThatHadNoEffectIsRepeatedEvenWithoutExactlyOnce) {
   FakeMembers members(3);
   int sent = 0;
   members.Serve(kPut, [&](const ReceivedRequest& /*received*/) {
-    if (++sent <= 3) return Answer{.status = Unavailable("etcdserver: leader changed")};
+    if (++sent <= 3) return Answer{.status = StatusOf(ApiError::kLeaderChanged)};
     return PutDone();
   });
   Options options = members.ClientOptions();
@@ -124,11 +124,10 @@ TEST(Calls, AWriteThatHadNoEffectIsRepeatedEvenWithoutExactlyOnce) {
 TEST(Calls, ARefusedWriteIsNotRepeated) {
   FakeMembers members(3);
   members.Serve(kPut, [](const ReceivedRequest& /*received*/) {
-    return Answer{.status = ResourceExhausted("etcdserver: mvcc: database space exceeded")};
+    return Answer{.status = StatusOf(ApiError::kNoSpace)};
   });
   const Client client(members.ClientOptions());
-  EXPECT_EQ(client.Put("k", "v").status(),
-            ResourceExhausted("etcdserver: mvcc: database space exceeded"));
+  EXPECT_EQ(client.Put("k", "v").status(), StatusOf(ApiError::kNoSpace));
   EXPECT_EQ(members.RequestsTo(kPut).size(), 1U);
 }
 
@@ -138,9 +137,9 @@ TEST(Calls, ALostSessionIsReplacedUnlessTheWriteMayHaveTakenEffect) {
   members.Serve(kPut, [&](const ReceivedRequest& received) {
     if (received.session != "1") return PutDone();
     if (std::exchange(doubt, false)) {
-      return Answer{.status = Unavailable("etcdserver: request timed out")};
+      return Answer{.status = StatusOf(ApiError::kTimeout)};
     }
-    return Answer{.status = FailedPrecondition("etcdserver: session not found")};
+    return Answer{.status = StatusOf(ApiError::kSessionUnknown)};
   });
   {
     const Client client(members.ClientOptions());
@@ -152,9 +151,9 @@ TEST(Calls, ALostSessionIsReplacedUnlessTheWriteMayHaveTakenEffect) {
   doubt = true;
   others.Serve(kPut, [&](const ReceivedRequest& /*received*/) {
     if (std::exchange(doubt, false)) {
-      return Answer{.status = Unavailable("etcdserver: request timed out")};
+      return Answer{.status = StatusOf(ApiError::kTimeout)};
     }
-    return Answer{.status = FailedPrecondition("etcdserver: session not found")};
+    return Answer{.status = StatusOf(ApiError::kSessionUnknown)};
   });
   const Client client(others.ClientOptions());
   EXPECT_TRUE(IsOutcomeUnknown(client.Put("k", "v").status()));
@@ -275,7 +274,7 @@ TEST(Calls, PickFirstTakesAMemberWithoutALeaderIfThereIsNoBetterOne) {
   members.Serve("/etcdserverpb.Maintenance/Status", [](const ReceivedRequest& /*heard*/) {
     return Answer{.message = etcdserverpb::StatusResponse().SerializeAsString()};
   });
-  const Status refusal = Unavailable("etcdserver: no leader");
+  const Status refusal = StatusOf(ApiError::kNoLeader);
   members.Serve(kRange,
                 [&](const ReceivedRequest& /*heard*/) { return Answer{.status = refusal}; });
   const Client client(PickFirstOptions(&members, 2));
@@ -358,7 +357,7 @@ TEST(Calls, SendTheCredentialsOfTheirClient) {
   FakeMembers members(1);
   members.Serve(kPut, [](const ReceivedRequest& received) {
     if (received.token == "secret") return PutDone();
-    return Answer{.status = Unauthenticated("etcdserver: invalid auth token")};
+    return Answer{.status = StatusOf(ApiError::kInvalidAuthToken)};
   });
   {
     const Client client(members.ClientOptions());

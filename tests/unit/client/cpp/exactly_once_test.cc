@@ -12,11 +12,10 @@ namespace {
 using Answer = FakeMembers::Answer;
 
 TEST(Clones, AWriteLeavesASessionThatACloneUses) {
-  for (const char* refusal : {"etcdserver: another call has used this sequence number",
-                              "etcdserver: the answer was acknowledged and is gone"}) {
+  for (const ApiError refusal : {ApiError::kSessionShared, ApiError::kSessionAcknowledged}) {
     FakeMembers members(1);
     members.Serve("/etcdserverpb.KV/Put", [refusal](const ReceivedRequest& received) {
-      return received.session == "1" ? Answer{.status = FailedPrecondition(refusal)} : Answer();
+      return received.session == "1" ? Answer{.status = StatusOf(refusal)} : Answer();
     });
     const Client client(members.ClientOptions());
     EXPECT_TRUE(client.Put("k", "v").ok());

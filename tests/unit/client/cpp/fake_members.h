@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/list.h"
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/keel/session.pb.h"
@@ -36,6 +37,7 @@ struct ReceivedRequest {
   std::string sequence;
   std::string acknowledged;
   std::string token;
+  bool avoids_fenced = false;
   bool is_probe = false;  // a linearizable MemberList
 };
 
@@ -216,6 +218,7 @@ class FakeMembers {
                                      .sequence = field("keel-sequence"),
                                      .acknowledged = field("keel-acknowledged"),
                                      .token = field("token"),
+                                     .avoids_fenced = field("keel-avoid-fenced") == "true",
                                      .is_probe = list.linearizable()};
       const bool is_local =
           path == "/etcdserverpb.Maintenance/Status" || (lists && !received.is_probe);

@@ -66,7 +66,7 @@ TEST(FirstContact, ACallReturnsToAMemberThatHungIfTheOthersAreDown) {
 TEST(FirstContact, AWatchOutlastsALoginThatTimesOut) {
   FakeMembers members(1);
   members.Serve("/etcdserverpb.Auth/Authenticate", [](const ReceivedRequest&) {
-    return FakeMembers::Answer{.status = Unavailable("etcdserver: no leader")};
+    return FakeMembers::Answer{.status = StatusOf(ApiError::kNoLeader)};
   });
   Options options = members.ClientOptions();
   options.user = "ann";
@@ -123,7 +123,7 @@ class PassingAddress : public testing::TestWithParam<bool> {
     ++questions_;
     const bool needs_login = GetParam();
     if (needs_login && received.path == kStatusMethod) {
-      return {.status = Status(Code::kUnauthenticated, "etcdserver: invalid auth token")};
+      return {.status = StatusOf(ApiError::kInvalidAuthToken)};
     }
     etcdserverpb::StatusResponse response;
     response.mutable_header()->set_cluster_id(7);

@@ -54,7 +54,7 @@ TEST_F(Holders, ALeaseThatCannotBeRenewedIsLostWhenItMayHaveExpired) {
   members_.Serve(kKeepAlive, [&](const ReceivedRequest& /*received*/) {
     // A client that keeps trying for too long would learn that the lease does not exist.
     if (++requests > 1'000) return Renewed(0);
-    return FakeMembers::Answer{.status = Unavailable("etcdserver: request timed out")};
+    return FakeMembers::Answer{.status = StatusOf(ApiError::kTimeout)};
   });
   const Client client(members_.ClientOptions());
   std::promise<Status> lost;
@@ -96,7 +96,7 @@ TEST_F(Holders, ALockWithAnUnknownOutcomeLeavesTheQueue) {
       if (operation.has_request_put()) queued = true;
       if (operation.has_request_delete_range()) queued = false;
     }
-    if (queued) return FakeMembers::Answer{.status = Unavailable("etcdserver: request timed out")};
+    if (queued) return FakeMembers::Answer{.status = StatusOf(ApiError::kTimeout)};
     return FakeMembers::Answer{.message = etcdserverpb::TxnResponse().SerializeAsString()};
   });
   members_.Serve("/etcdserverpb.KV/DeleteRange", [&](const ReceivedRequest& /*received*/) {
@@ -121,11 +121,10 @@ TEST_F(Holders, ALockLeavesTheQueueHoweverLongTheClusterIsAway) {
     EXPECT_TRUE(request.ParseFromString(heard.message));
     if (request.success(0).has_request_put()) {
       queued = true;
-      return FakeMembers::Answer{.status = Unavailable("etcdserver: request timed out")};
+      return FakeMembers::Answer{.status = StatusOf(ApiError::kTimeout)};
     }
     // With the longest wait between two attempts, this takes longer than the operation's timeout.
-    if (++refusals < 100)
-      return FakeMembers::Answer{.status = Unavailable("etcdserver: no leader")};
+    if (++refusals < 100) return FakeMembers::Answer{.status = StatusOf(ApiError::kNoLeader)};
     if (refusals == 100) return FakeMembers::Answer{.status = Unavailable("connection reset")};
     queued = false;
     return FakeMembers::Answer{.message = etcdserverpb::TxnResponse().SerializeAsString()};
@@ -143,10 +142,10 @@ TEST_F(Holders, WaitingLeavingAndObservingOutlastTooManyWrongPasswords) {
   int logins = 0;
   int requests = 0;
   members_.Serve("/etcdserverpb.Auth/Authenticate", [&](const ReceivedRequest&) {
-    const Status refusal = ResourceExhausted("etcdserver: too many wrong passwords: try again");
+    const Status refusal = StatusOf(ApiError::kTooManyLogins);
     return FakeMembers::Answer{.status = ++logins % 2 == 0 ? refusal : Status()};
   });
-  const FakeMembers::Answer old_token{.status = Unauthenticated("etcdserver: invalid auth token")};
+  const FakeMembers::Answer old_token{.status = StatusOf(ApiError::kInvalidAuthToken)};
   members_.Serve("/etcdserverpb.KV/Txn", [&](const ReceivedRequest&) {
     // This reply says that the client has joined, and then that its key is gone.
     etcdserverpb::TxnResponse response;
@@ -177,8 +176,7 @@ TEST_F(Holders, ALockWhoseLeaseIsLostWhileItWaitsIsNotAcquired) {
   members_.Serve("/etcdserverpb.KV/Txn", [&](const ReceivedRequest& /*received*/) {
     if (!joined) joined = std::chrono::steady_clock::now();
     const bool has_expired = std::chrono::steady_clock::now() - *joined > Seconds(4);
-    if (!has_expired)
-      return FakeMembers::Answer{.status = Unavailable("etcdserver: leader changed")};
+    if (!has_expired) return FakeMembers::Answer{.status = StatusOf(ApiError::kLeaderChanged)};
     // This reply says that the client has the lock.
     etcdserverpb::TxnResponse response;
     response.mutable_header()->set_revision(5);
@@ -222,7 +220,7 @@ FakeMembers::Answer Leading(const std::string& value, int64_t created, int64_t c
 
 // Bob's key has revision 11. Alice proclaimed a new value at revision 12, and then resigned.
 TEST_F(Holders, ObserversGetALeaderWhoseKeyIsOlderThanTheLastProclamation) {
-  const FakeMembers::Answer no_quorum{.status = Unavailable("etcdserver: no leader")};
+  const FakeMembers::Answer no_quorum{.status = StatusOf(ApiError::kNoLeader)};
   std::deque<FakeMembers::Answer> answers{
       {.message = etcdserverpb::RangeResponse().SerializeAsString()},
       Leading("alice", 10, 10),

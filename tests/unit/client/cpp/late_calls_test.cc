@@ -160,19 +160,19 @@ TEST_F(LateCalls, AnIdempotentWriteWithoutASessionLeavesASilentMember) {
 }
 
 TEST_F(LateCalls, AFullReplyIsBetterThanOneThatWasNotStored) {
-  const Status lost = FailedPrecondition("etcdserver: carried out before; the answer is not kept");
+  const Status lost = StatusOf(ApiError::kSessionAnswerDropped);
   EXPECT_EQ(PutWithLateReply({.status = lost}, {}), Status());
 }
 
 TEST_F(LateCalls, AWriteIsNotRepeatedOnceItsReplyIsKnownToBeLost) {
-  const Status lost = FailedPrecondition("etcdserver: carried out before; the answer is not kept");
+  const Status lost = StatusOf(ApiError::kSessionAnswerDropped);
   EXPECT_EQ(PutWithLateReply({.status = lost}, {.status = Unavailable("the connection broke")}),
             OutcomeUnknown(lost));
   EXPECT_EQ(members_.RequestsTo(kPutPath).size(), 2U);
 }
 
 TEST_F(LateCalls, ADoubtfulWriteIsNotRepeatedInANewSession) {
-  const Status gone = FailedPrecondition("etcdserver: session not found");
+  const Status gone = StatusOf(ApiError::kSessionUnknown);
   EXPECT_EQ(PutWithLateReply({.status = gone}, {.status = Unavailable("the connection broke")}),
             OutcomeUnknown(gone));
   EXPECT_EQ(members_.RequestsTo(kPutPath).size(), 2U);
@@ -180,18 +180,18 @@ TEST_F(LateCalls, ADoubtfulWriteIsNotRepeatedInANewSession) {
 }
 
 TEST_F(LateCalls, ARefusalOfTheHedgeSaysNothingAboutTheFirstAttempt) {
-  const Status full = ResourceExhausted("etcdserver: mvcc: database space exceeded");
+  const Status full = StatusOf(ApiError::kNoSpace);
   EXPECT_EQ(PutWithLateReply({.status = full}, {.status = Unavailable("the connection broke")}),
             OutcomeUnknown(full));
 }
 
 TEST_F(LateCalls, AWriteThatBothMembersRefuseHadNoEffect) {
-  const Status denied = PermissionDenied("etcdserver: permission denied");
+  const Status denied = StatusOf(ApiError::kPermissionDenied);
   EXPECT_EQ(PutWithLateReply({.status = denied}, {.status = denied}), denied);
 }
 
 TEST_F(LateCalls, AFailedHedgeIsNotRetriedWhileTheFirstAttemptRuns) {
-  const Status busy = ResourceExhausted("etcdserver: too many requests");
+  const Status busy = StatusOf(ApiError::kTooManyRequests);
   EXPECT_EQ(PutWithLateReply({.status = busy}, {}), Status());
   EXPECT_EQ(members_.RequestsTo(kPutPath).size(), 2U);
 }
@@ -213,7 +213,7 @@ TEST_F(LateCalls, AMemberThatRefusesAtOnceIsAvoidedUntilItHasALeader) {
   std::atomic<bool> is_cut_off = true;
   const auto refuse = [&](const ReceivedRequest& received) {
     const bool refuses = is_cut_off && received.member == 1;
-    return Answer{.status = refuses ? Unavailable("etcdserver: no leader") : Status()};
+    return Answer{.status = refuses ? StatusOf(ApiError::kNoLeader) : Status()};
   };
   members_.Serve(kRangePath, refuse);
   members_.Serve(kListPath, refuse);

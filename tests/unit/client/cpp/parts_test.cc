@@ -1,6 +1,7 @@
 // Tests of the parts of the client library that make decisions but send nothing.
 #include <gtest/gtest.h>
 
+#include "api/errors/list.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/outcome.h"
 #include "client/cpp/core/pool.h"
@@ -35,32 +36,57 @@ net::Metadata Marked(std::string_view mark) {
   return trailers;
 }
 
-TEST(Outcome, DependsOnTheErrorOfTheServer) {
-  EXPECT_EQ(OutcomeOf(Status(), {}), Outcome::kFinal);
-  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: no leader"), {}), Outcome::kNotDone);
-  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: leader changed"), {}), Outcome::kNotDone);
-  EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests: a reason"), {}),
-            Outcome::kNotDone);
-  EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests"), {}), Outcome::kNotDone);
-  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: this restored cluster takes no writes until a "
-                                  "second member has its data"),
-                      {}),
-            Outcome::kNotDone);
-  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: request timed out"), {}), Outcome::kUnknown);
-  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: server stopped"), {}), Outcome::kUnknown);
-  EXPECT_EQ(OutcomeOf(Unavailable("reset by peer"), {}), Outcome::kUnknown);
-  EXPECT_EQ(OutcomeOf(Unavailable("connection refused"), Marked(net::kNeverSent)),
-            Outcome::kUnreachable);
-  EXPECT_EQ(OutcomeOf(FailedPrecondition("etcdserver: session not found"), {}),
-            Outcome::kSessionGone);
-  EXPECT_EQ(
-      OutcomeOf(FailedPrecondition("etcdserver: carried out before; the answer is not kept"), {}),
-      Outcome::kAnswerLost);
-  EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: mvcc: database space exceeded"), {}),
-            Outcome::kFinal);
+TEST(Outcome, DependsOnTheDetailsOfTheError) {
+  const std::pair<ApiError, Outcome> cases[] = {
+      {ApiError::kNone, Outcome::kFinal},
+      {ApiError::kNoLeader, Outcome::kNotDone},
+      {ApiError::kLeaderChanged, Outcome::kNotDone},
+      {ApiError::kTooManyRequests, Outcome::kNotDone},
+      {ApiError::kOneDisk, Outcome::kNotDone},
+      {ApiError::kTimeout, Outcome::kUnknown},
+      {ApiError::kStopped, Outcome::kUnknown},
+      {ApiError::kOtherCluster, Outcome::kUnreachable},
+      {ApiError::kFenced, Outcome::kFenced},
+      {ApiError::kSessionUnknown, Outcome::kSessionGone},
+      {ApiError::kSessionAnswerDropped, Outcome::kAnswerLost},
+      {ApiError::kNoSpace, Outcome::kRefused}};
+  for (const auto& [error, outcome] : cases)
+    EXPECT_EQ(OutcomeOf(StatusOf(error).WithMessage("other words"), {}), outcome)
+        << StatusOf(error);
+}
+
+TEST(Outcome, IsUnknownWithoutDetailsUnlessTheRequestWasNeverSent) {
+  for (int code = 1; code <= static_cast<int>(Code::kUnauthenticated); ++code) {
+    const Status failure(static_cast<Code>(code), "etcdserver: no leader");
+    EXPECT_EQ(OutcomeOf(failure, {}), Outcome::kUnknown) << failure;
+    EXPECT_EQ(OutcomeOf(failure, Marked(net::kNeverSent)), Outcome::kUnreachable) << failure;
+  }
   EXPECT_EQ(OutcomeOf(ResourceExhausted("received message larger than max (9 vs. 8)"),
                       Marked(net::kAnswerLost)),
             Outcome::kAnswerLost);
+}
+
+TEST(Outcome, OfEtcdFollowsFromItsWords) {
+  const auto outcome_of = [](const Status& failure) {
+    return OutcomeOf(RecognizeEtcdError(failure), {});
+  };
+  EXPECT_EQ(outcome_of(Unavailable("etcdserver: no leader")), Outcome::kNotDone);
+  EXPECT_EQ(outcome_of(Unavailable("etcdserver: request timed out")), Outcome::kUnknown);
+  EXPECT_EQ(outcome_of(Unavailable("etcdserver: an error of a later version")), Outcome::kUnknown);
+  EXPECT_EQ(outcome_of(InvalidArgument("etcdserver: an error of a later version")),
+            Outcome::kRefused);
+  EXPECT_EQ(outcome_of(Unimplemented("unknown service keel.api.KV")), Outcome::kRefused);
+  EXPECT_EQ(outcome_of(PermissionDenied("denied by the proxy")), Outcome::kUnknown);
+  EXPECT_TRUE(IsTooLarge(
+      RecognizeEtcdError(ResourceExhausted("grpc: received message larger than max (9 vs. 8)"))));
+}
+
+TEST(Outcome, ThatIsUnknownHidesTheKindOfItsCause) {
+  const Status cause = StatusOf(ApiError::kOutOfBounds);
+  const Status unknown = OutcomeUnknown(cause).WithContext("selling");
+  EXPECT_TRUE(IsOutcomeUnknown(unknown));
+  EXPECT_FALSE(IsOutOfBounds(unknown));
+  EXPECT_EQ(DetailsOf(unknown).cause, cause);
 }
 
 TEST(Session, AcknowledgesUpToTheFirstOpenWrite) {

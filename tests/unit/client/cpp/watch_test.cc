@@ -13,6 +13,7 @@
 
 #include "api/etcdserverpb/watch.pb.h"
 #include "keel/watch.h"
+#include "net/rpc/error_details.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
 namespace keel {
@@ -223,8 +224,8 @@ TEST_F(Watching, ARefusalEndsTheWatch) {
 TEST_F(Watching, OutlastsARateLimit) {
   etcdserverpb::WatchResponse refused = Created(4);
   refused.set_canceled(true);
-  refused.set_cancel_reason(
-      "rpc error: code = ResourceExhausted desc = etcdserver: too many requests: the rate limit");
+  refused.set_cancel_reason("etcdserver: too many requests: the rate limit");
+  *refused.mutable_cancel_details() = net::ToMessage(StatusOf(ApiError::kTooManyRequests));
   for (int i = 0; i < 20; ++i) scripts_.Add({.responses = {refused}});
   scripts_.Add({.responses = {Created(4), Puts({{5, "a"}})}});
   Watch();
@@ -234,7 +235,7 @@ TEST_F(Watching, OutlastsARateLimit) {
 // The member has not checked the password, so a watch tries again. But it is no outage either.
 TEST_F(Watching, OutlastsTooManyWrongPasswordsWhichDenyACall) {
   members_.Serve("/etcdserverpb.Auth/Authenticate", [logins = 0](const ReceivedRequest&) mutable {
-    const Status refusal = ResourceExhausted("etcdserver: too many wrong passwords: try again");
+    const Status refusal = StatusOf(ApiError::kTooManyLogins);
     return FakeMembers::Answer{.status = ++logins < 20 ? refusal : Status()};
   });
   scripts_.Add({.responses = {Created(4), Puts({{5, "a"}})}});

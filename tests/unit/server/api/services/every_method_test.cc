@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "api/errors/errors.h"
 #include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
@@ -224,19 +225,22 @@ TEST_F(EveryMethod, NamesTheUserAndTheKeyOfADenialOnlyOnRequest) {
     const MethodRow& row = rows_[path];
     if (row.who <= Who::kEveryUser) continue;
     EXPECT_EQ(CallAny(&cluster_, path, row, plain).message(), kDenied.message()) << path;
-    const std::string text(CallAny(&cluster_, path, row, detailed).message());
+    const Status denial = CallAny(&cluster_, path, row, detailed);
+    EXPECT_EQ(denial.message(), kDenied.message()) << path;
+    const std::string text = DetailsOf(denial).explanation;
     const bool has_keys =
         row.who == Who::kAnn || path.starts_with("/keel.api.Releases/") || path.ends_with("/Drop");
-    EXPECT_THAT(text, testing::MatchesRegex("etcdserver: permission denied: user \"bob\" " +
+    EXPECT_THAT(text, testing::MatchesRegex("user \"bob\" " +
                                             std::string(has_keys ? "may not .*a[1-3/].*"
                                                                  : "needs the role root for .*")))
         << path;
   }
-  // A key cannot spell another error, and the size of a request makes no difference.
+  // The size of a request makes no difference.
   for (const size_t size : {1, 100'000}) {
-    EXPECT_EQ(cluster_.Put("no leader", std::string(size, 'v'), {.metadata = detailed}).status,
-              PermissionDenied(R"(etcdserver: permission denied: user "bob" may not write the )"
-                               R"(key "no\x20leader")"));
+    const ErrorDetails details =
+        DetailsOf(cluster_.Put("a key", std::string(size, 'v'), {.metadata = detailed}).status);
+    EXPECT_EQ(details.explanation, R"(user "bob" may not write the key "a key")");
+    EXPECT_EQ(details.key, "a key");
   }
 }
 

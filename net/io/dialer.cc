@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/errors/errors.h"
 #include "base/check.h"
 #include "base/mutant.h"
 #include "net/io/resolve.h"
@@ -110,7 +111,7 @@ void Dialer::OnTimeout(Step* step) {
 }
 
 void Dialer::Fail(Step* step, const Status& why) {
-  errors_.emplace(why.message(), why.code());
+  errors_.emplace(why.message(), why);
   EndStep(step);
   StartNextStep();
 }
@@ -131,16 +132,17 @@ void Dialer::Succeed(Step* step, std::unique_ptr<ByteStream> stream) {
   done_({.stream = std::move(stream), .has_tls = has_tls});
 }
 
-// An error that another attempt will not mend, such as a wrong certificate, decides the code.
+// An error that another attempt will not mend, such as a wrong certificate, decides the code and
+// the kind.
 void Dialer::GiveUp() {
   std::string messages;
-  Code worst = Code::kUnavailable;
-  for (const auto& [message, code] : errors_) {
+  Status worst = Unavailable("");
+  for (const auto& [message, error] : errors_) {
     messages += (messages.empty() ? "" : "; ") + message;
-    if (code != Code::kUnavailable) worst = code;
+    if (ErrorKindOf(error) != ErrorKind::kUnavailable) worst = error;
   }
-  done_(
-      {.stream = Status(worst, std::move(messages)), .is_refused = was_refused_ && !was_accepted_});
+  done_({.stream = worst.WithMessage(std::move(messages)),
+         .is_refused = was_refused_ && !was_accepted_});
 }
 
 }  // namespace keel::net

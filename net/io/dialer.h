@@ -86,7 +86,7 @@ class Dialer {
   std::list<Step> running_;
   TimerId stagger_;
   // Sorted by message, so that attempts that fail for the same reasons give the same error.
-  std::map<std::string, Code> errors_;
+  std::map<std::string, Status> errors_;
   bool was_refused_ = false;
   bool was_accepted_ = false;
   LifetimeToken alive_;

@@ -86,6 +86,7 @@ void MemberDiscovery::Round(uint64_t answer_timeout_us) {
   has_voter_ = false;
   leader_term_ = 0;
   failures_.clear();
+  tls_failure_ = {};
   second_best_ = nullptr;
   // Endpoints that are added during this round are queried in the next one.
   std::vector<EndpointPool::Endpoint*> all;
@@ -161,6 +162,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   if (has_status) Identify(endpoint, status.header().cluster_id());
   if (!endpoint->IsCandidate()) return;
   endpoint->refuses_tls = IsTlsRefusal(result.status);
+  if (endpoint->refuses_tls) tls_failure_ = result.status;
   if (IsReplyOfMember(result.status)) pool->OnContact();
   if (!has_status) {
     if (result.status.code() == Code::kDeadlineExceeded) has_timed_out_ = true;
@@ -258,8 +260,9 @@ void MemberDiscovery::OnAnswer() {
 // Uses this member only for the calls that are waiting now, because it refuses most calls.
 void MemberDiscovery::PickSecondBest() {
   environment_.pool->SetFirst(second_best_);
+  const Status cause = tls_failure_.ok() ? Unavailable("") : tls_failure_;
   environment_.on_picked(
-      second_best_ != nullptr ? Status() : Unavailable("no endpoint answers: " + failures_));
+      second_best_ != nullptr ? Status() : cause.WithMessage("no endpoint answers: " + failures_));
   environment_.pool->SetFirst(nullptr);
 }
 

@@ -85,6 +85,7 @@ class MemberDiscovery {
   // A learner, or a member that knows no leader, that has replied in this round.
   EndpointPool::Endpoint* second_best_ = nullptr;
   std::string failures_;  // this round's errors, with their endpoints
+  Status tls_failure_;    // one of them that is about TLS; OK if there is none
   TimerId timer_;
   net::LifetimeToken alive_;
 };

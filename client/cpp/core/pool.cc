@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "api/errors/errors.h"
 #include "net/io/url.h"
 
 namespace keel {
@@ -167,9 +168,11 @@ Status EndpointPool::CheckFirstContact(uint64_t begun_us, const Status& failure)
   const Milliseconds limit = environment_.options->first_contact_timeout;
   const auto waited_ms = static_cast<int64_t>(environment_.clock->MonotonicUs() - begun_us) / 1000;
   if (has_contact_ || limit.count() <= 0 || waited_ms < limit.count()) return {};
-  return Unavailable("no member answers at " + Names() +
-                     ": check the endpoints, and whether they need TLS; the last failure: " +
-                     std::string(failure.message()));
+  const Status cause = ErrorKindOf(failure) == ErrorKind::kTls
+                           ? failure
+                           : Unavailable(std::string(failure.message()));
+  return cause.WithContext("no member answers at " + Names() +
+                           ": check the endpoints, and whether they need TLS; the last failure");
 }
 
 EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from) {

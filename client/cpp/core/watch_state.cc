@@ -170,8 +170,8 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
   if (core_->closing()) return End(Cancelled("the client was closed"));
   if (IsTlsRefusal(status) && core_->pool().AllRefuseTls()) return End(status);
   // It is not a refusal if the server ended the stream with OK, or never received the request.
-  if (status.ok() || never_sent) return OnFailure(Unavailable(std::string(status.message())));
-  OnRefusal(status);
+  const bool is_refusal = IsTlsRefusal(status) || (!status.ok() && !never_sent);
+  is_refusal ? OnRefusal(status) : OnFailure(Unavailable(std::string(status.message())));
 }
 
 void Watcher::State::OnRefusal(const Status& status) {

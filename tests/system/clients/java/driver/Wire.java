@@ -32,6 +32,12 @@ final class Wire {
           Map.entry(KeelException.OutOfRange.class, "out_of_range"),
           Map.entry(KeelException.AlreadyExists.class, "already_exists"),
           Map.entry(KeelException.LeaseNotFound.class, "lease_not_found"),
+          Map.entry(KeelException.NotFound.class, "not_found"),
+          Map.entry(KeelException.NotAsExpected.class, "not_as_expected"),
+          Map.entry(KeelException.ClaimLost.class, "claim_lost"),
+          Map.entry(KeelException.NoSpace.class, "no_space"),
+          Map.entry(KeelException.ReadOnly.class, "read_only"),
+          Map.entry(KeelException.Fenced.class, "fenced"),
           Map.entry(KeelException.Unsupported.class, "unsupported"),
           Map.entry(KeelException.Conflict.class, "conflict"),
           Map.entry(KeelException.Closed.class, "closed"));
@@ -108,8 +114,15 @@ final class Wire {
 
   static ObjectNode show(Throwable thrown) {
     Throwable error = thrown instanceof CompletionException ? thrown.getCause() : thrown;
-    return object("error", ERROR_KINDS.getOrDefault(error.getClass(), "other"))
-        .put("message", error instanceof KeelException ? error.getMessage() : error.toString());
+    ObjectNode shown = object("error", ERROR_KINDS.getOrDefault(error.getClass(), "other"));
+    if (!(error instanceof KeelException known)) {
+      return shown.put("message", error.toString());
+    }
+    return shown
+        .put("message", known.getMessage())
+        .put("reason", known.reason())
+        .put("key", known.key().orElse(""))
+        .put("index", known.index().orElse(""));
   }
 
   static synchronized void print(ObjectNode message) {

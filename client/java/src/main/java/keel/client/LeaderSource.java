@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 import keel.client.errors.KeelException;
-import keel.client.internal.Dispatcher;
+import keel.client.internal.Errors;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.etcdserverpb.RangeResponse;
@@ -42,7 +42,7 @@ final class LeaderSource {
       } catch (KeelException.Compacted | KeelException.ClusterChanged e) {
         // The next read returns the current leader.
       } catch (KeelException e) {
-        if (!Dispatcher.isUncheckedLogin(e)) {
+        if (!Errors.isUncheckedLogin(e)) {
           leaders.fail(LockQueue.explainDenial(caller, election, e));
           return null;
         }

@@ -7,7 +7,7 @@ import java.time.temporal.ChronoUnit;
 import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
 import keel.client.errors.KeelException;
-import keel.client.internal.Dispatcher;
+import keel.client.internal.Errors;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
@@ -88,15 +88,15 @@ final class LockQueue {
 
   /** If the user lacks a permission, returns an error that says which one. */
   static KeelException explainDenial(Caller caller, CharSequence name, KeelException error) {
-    if (!(error instanceof KeelException.Denied)
-        || !error.getMessage().contains("permission denied")) {
+    if (!Errors.isMissingPermission(error)) {
       return error;
     }
     return new KeelException.Denied(
         error.getMessage()
             + ": this lock or election has its keys under \""
             + new Key(prefixOf(caller, name))
-            + "\": grant the user's role readwrite on that prefix or a shorter one");
+            + "\": grant the user's role readwrite on that prefix or a shorter one",
+        error);
   }
 
   private long join(byte[] value) {
@@ -122,7 +122,7 @@ final class LockQueue {
         seen = caller.call(Operation.commit(caller.values(), poll));
       } catch (KeelException.Denied e) {
         // Somebody else's wrong passwords must not cost a waiter its place.
-        if (!Dispatcher.isUncheckedLogin(e) || !lease.isAlive() || Time.nowUs() >= deadlineUs) {
+        if (!Errors.isUncheckedLogin(e) || !lease.isAlive() || Time.nowUs() >= deadlineUs) {
           throw e;
         }
         LockSupport.parkNanos(LOGIN_PAUSE.toNanos());

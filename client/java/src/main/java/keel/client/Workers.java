@@ -139,7 +139,7 @@ public final class Workers implements AutoCloseable {
     Thread.interrupted();
     String message = Objects.requireNonNullElse(error.getMessage(), error.toString());
     try {
-      if (error instanceof KeelException && message.contains("mvcc: database space exceeded")) {
+      if (error instanceof KeelException.NoSpace) {
         LOG.warn("{} waits for space: {}", task, message);
         client.release(task);
         pause();

@@ -2,7 +2,6 @@ package keel.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import io.grpc.Status;
 import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -55,7 +54,7 @@ class DiscoveryTest {
     if (request.method().equals("AuthStatus")) {
       answer(request, 2, 3);
     } else {
-      request.fail(Status.UNAUTHENTICATED, "etcdserver: invalid auth token");
+      request.fail(FakeMember.OLD_TOKEN);
     }
   }
 

@@ -21,11 +21,22 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
+import keel.client.internal.api.ErrorDetails;
+import keel.client.internal.api.ErrorDetails.Effect;
+import keel.client.internal.api.ErrorDetails.Kind;
+import keel.client.internal.api.ErrorDetails.Retry;
+import keel.client.internal.api.ErrorTrailer;
 import keel.client.internal.api.OpenResponse;
 import keel.client.internal.etcdserverpb.StatusResponse;
 
 /** A member whose replies the test writes. It answers sessions, discovery and gets by itself. */
 final class FakeMember implements AutoCloseable {
+  static final ErrorDetails NO_LEADER =
+      refusal(Kind.UNAVAILABLE, Retry.AT_OTHER_MEMBER, "NoLeader");
+  static final ErrorDetails TIMED_OUT =
+      withEffect(refusal(Kind.UNAVAILABLE, Retry.AT_OTHER_MEMBER, ""), Effect.MAYBE);
+  static final ErrorDetails OLD_TOKEN = refusal(Kind.PERMISSION_DENIED, Retry.AFTER_LOGIN, "");
+
   private final Map<String, BlockingQueue<Received>> requests = new ConcurrentHashMap<>();
   private final AtomicLong sessions = new AtomicLong();
   private final Server server;
@@ -55,9 +66,33 @@ final class FakeMember implements AutoCloseable {
       call.close(Status.OK, new Metadata());
     }
 
-    void fail(Status status, String text) {
-      call.close(status.withDescription(text), new Metadata());
+    /** Fails as a proxy does, without details. */
+    void fail(Status status) {
+      call.close(status, new Metadata());
     }
+
+    /** The code and the text are always the same, because the client must not depend on them. */
+    void fail(ErrorDetails details) {
+      var trailer = ErrorTrailer.newBuilder();
+      trailer
+          .addDetailsBuilder()
+          .setTypeUrl("type.googleapis.com/keel.api.ErrorDetails")
+          .setValue(details.toByteString());
+      var trailers = new Metadata();
+      trailers.put(
+          Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER),
+          trailer.build().toByteArray());
+      call.close(Status.ABORTED.withDescription("refused"), trailers);
+    }
+  }
+
+  static ErrorDetails refusal(Kind kind, Retry retry, String reason) {
+    var details = ErrorDetails.newBuilder().setKind(kind).setRetry(retry).setReason(reason);
+    return details.setEffect(Effect.NOT_BY_THIS_ATTEMPT).build();
+  }
+
+  static ErrorDetails withEffect(ErrorDetails details, Effect effect) {
+    return details.toBuilder().setEffect(effect).build();
   }
 
   FakeMember() throws IOException {

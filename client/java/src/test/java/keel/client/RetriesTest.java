@@ -1,5 +1,9 @@
 package keel.client;
 
+import static keel.client.FakeMember.NO_LEADER;
+import static keel.client.FakeMember.OLD_TOKEN;
+import static keel.client.FakeMember.TIMED_OUT;
+import static keel.client.FakeMember.refusal;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -26,6 +30,9 @@ import keel.client.config.RawConfig;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.AwaitTaskRequest;
 import keel.client.internal.api.AwaitTaskResponse;
+import keel.client.internal.api.ErrorDetails;
+import keel.client.internal.api.ErrorDetails.Kind;
+import keel.client.internal.api.ErrorDetails.Retry;
 import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.SettleRequest;
 import keel.client.internal.api.TxnRequest;
@@ -44,10 +51,9 @@ import org.junit.jupiter.api.Timeout;
 /** Tests the answers that a real cluster gives too rarely. */
 @Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class RetriesTest {
-  private static final String TIMED_OUT = "etcdserver: request timed out";
-  private static final String NO_SESSION = "etcdserver: session not found";
-  private static final String OLD_TOKEN = "etcdserver: invalid auth token";
-  private static final String GUESSING = "etcdserver: too many wrong passwords: try again";
+  private static final ErrorDetails BUSY = refusal(Kind.UNAVAILABLE, Retry.LATER, "");
+  private static final ErrorDetails NO_SESSION = refusal(Kind.OTHER, Retry.IN_NEW_SESSION, "");
+  private static final ErrorDetails GUESSING = denial("TooManyLogins");
   private static final TaskQueue<Long> QUEUE = TaskQueue.of("q", Long.class);
   private static final PutResponse DONE = PutResponse.getDefaultInstance();
 
@@ -62,19 +68,22 @@ class RetriesTest {
     member.close();
   }
 
-  private static void assertFails(Class<?> kind, CompletableFuture<?> future) {
+  private static ErrorDetails denial(String reason) {
+    return refusal(Kind.PERMISSION_DENIED, Retry.NEVER, reason);
+  }
+
+  static void assertFails(Class<?> kind, CompletableFuture<?> future) {
     assertInstanceOf(kind, assertThrows(CompletionException.class, future::join).getCause());
   }
 
   @Test
   void aWriteMovesToANewSessionIfNoAttemptMayHaveBeenExecuted() throws Exception {
     var put = keel.async().put("k", "v");
-    member.next("Put").fail(Status.UNAVAILABLE, "etcdserver: no leader");
-    String restored = "etcdserver: this restored cluster takes no writes until a second member";
-    member.next("Put").fail(Status.UNAVAILABLE, restored);
+    member.next("Put").fail(NO_LEADER);
+    member.next("Put").fail(BUSY);
     var second = member.next("Put");
     assertEquals("1/1", second.ticket());
-    second.fail(Status.NOT_FOUND, NO_SESSION);
+    second.fail(NO_SESSION);
     var third = member.next("Put");
     assertEquals("2/1", third.ticket());
     third.reply(DONE);
@@ -149,7 +158,7 @@ class RetriesTest {
     var claim = keel.async().claim(QUEUE, Duration.ofHours(1));
     var first = member.next("Txn");
     assertEquals("1/1", first.ticket());
-    first.fail(Status.UNAVAILABLE, TIMED_OUT);
+    first.fail(TIMED_OUT);
     var repeated = member.next("Txn");
     assertEquals("1/1", repeated.ticket());
     answerClaim(repeated, null);
@@ -192,8 +201,8 @@ class RetriesTest {
   @Test
   void workersOutlastAnyError() throws Exception {
     Workers workers = keel.work(QUEUE, 1, (task, txn) -> {});
-    member.next("Txn").fail(Status.NOT_FOUND, "etcdserver: no such table or queue");
-    member.next("Txn").fail(Status.UNIMPLEMENTED, "unknown service");
+    member.next("Txn").fail(refusal(Kind.NOT_FOUND, Retry.NEVER, ""));
+    member.next("Txn").fail(refusal(Kind.UNSUPPORTED, Retry.NEVER, ""));
     member.next("Txn").reply(TxnResponse.getDefaultInstance());
     answerClaim(member.next("Txn"), null);
     member.next("AwaitTask");
@@ -207,16 +216,13 @@ class RetriesTest {
     var newer = keel.async().put("k", "v");
     var second = member.next("Put");
     assertNotEquals(first.header("keel-nonce"), second.header("keel-nonce"));
-    String full = "etcdserver: too many unacknowledged answers in the session";
-    String shared = "etcdserver: another call has used this sequence number";
-    String overtaken = "etcdserver: the answer was acknowledged and is gone";
-    second.fail(Status.RESOURCE_EXHAUSTED, full);
-    first.fail(Status.FAILED_PRECONDITION, shared);
+    second.fail(refusal(Kind.UNAVAILABLE, Retry.AFTER_EARLIER_WRITES, ""));
+    first.fail(NO_SESSION);
     for (int i = 0; i < 3; i++) {
       var put = member.next("Put");
       if (put.ticket().equals("1/2")) {
         assertEquals("1", put.header("keel-acknowledged"));
-        put.fail(Status.FAILED_PRECONDITION, overtaken);
+        put.fail(NO_SESSION);
       } else {
         assertEquals("2", put.header("keel-session"));
         put.reply(DONE);
@@ -228,10 +234,10 @@ class RetriesTest {
 
   @Test
   void anErrorAfterAnAttemptThatMayHaveBeenExecutedIsAnUnknownOutcome() throws Exception {
-    for (Status status : List.of(Status.PERMISSION_DENIED, Status.NOT_FOUND)) {
+    for (ErrorDetails error : List.of(denial("PermissionDenied"), NO_SESSION)) {
       var put = keel.async().put("k", "v");
-      member.next("Put").fail(Status.UNAVAILABLE, TIMED_OUT);
-      member.next("Put").fail(status, status == Status.NOT_FOUND ? NO_SESSION : "denied");
+      member.next("Put").fail(TIMED_OUT);
+      member.next("Put").fail(error);
       assertFails(KeelException.OutcomeUnknown.class, put);
     }
   }
@@ -256,7 +262,7 @@ class RetriesTest {
     try (KeelClient client =
         KeelClient.builder().endpoints(member.endpoint(), "127.0.0.1:1").build()) {
       var put = client.async().put("k", "v");
-      member.next("Put").fail(Status.DEADLINE_EXCEEDED, "the proxy has timed out");
+      member.next("Put").fail(Status.DEADLINE_EXCEEDED);
       CompletableFuture.runAsync(() -> assertDoesNotThrow(() -> member.next("Put")).reply(DONE));
       put.join();
     }
@@ -267,7 +273,7 @@ class RetriesTest {
     try (KeelClient user = member.builder().login("ann", "secret").build()) {
       var put = user.async().put("k", "v");
       member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("a").build());
-      member.next("Put").fail(Status.UNAUTHENTICATED, "etcdserver: invalid auth token");
+      member.next("Put").fail(OLD_TOKEN);
       member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("b").build());
       var second = member.next("Put");
       assertEquals(List.of("b", "1/1"), List.of(second.header("token"), second.ticket()));
@@ -280,8 +286,7 @@ class RetriesTest {
   void aLoginThatIsRefusedUncheckedIsDeniedAndNoOutage() throws Exception {
     try (KeelClient user = member.builder().login("ann", "wrong").build()) {
       var get = user.async().get("k");
-      String text = "etcdserver: too many wrong passwords: try again in a second";
-      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, text);
+      member.next("Authenticate").fail(GUESSING);
       assertFails(KeelException.Denied.class, get);
     }
   }
@@ -294,11 +299,11 @@ class RetriesTest {
       var stream = member.next("Watch");
       stream.send(WatchResponse.newBuilder().setCreated(true).build());
       try (Watch<Event> watch = opening.join()) {
-        stream.fail(Status.UNAUTHENTICATED, OLD_TOKEN);
-        member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
-        member.next("Authenticate").fail(Status.INVALID_ARGUMENT, "authentication failed");
+        stream.fail(OLD_TOKEN);
+        member.next("Authenticate").fail(GUESSING);
+        member.next("Authenticate").fail(denial("AuthFailed"));
         var error = assertThrows(KeelException.Denied.class, watch.iterator()::hasNext);
-        assertTrue(error.getMessage().contains("authentication failed"));
+        assertEquals("AuthFailed", error.reason());
       }
     }
   }
@@ -313,8 +318,8 @@ class RetriesTest {
       seen.getHeaderBuilder().setRevision(2);
       seen.addResponsesBuilder().getResponseRangeBuilder();
       member.next("Txn").reply(seen.build());
-      member.next("Txn").fail(Status.UNAUTHENTICATED, OLD_TOKEN);
-      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
+      member.next("Txn").fail(OLD_TOKEN);
+      member.next("Authenticate").fail(GUESSING);
       member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("b").build());
       seen.addResponsesBuilder().getResponseRangeBuilder().addKvsBuilder().setCreateRevision(2);
       member.next("Txn").reply(seen.build());
@@ -326,10 +331,10 @@ class RetriesTest {
   void anObserverOutlastsTooManyWrongPasswords() throws Exception {
     try (KeelClient user = member.builder().login("ann", "right").build();
         Watch<KeyValue> leaders = user.observe("office")) {
-      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
-      member.next("Authenticate").fail(Status.INVALID_ARGUMENT, "authentication failed");
+      member.next("Authenticate").fail(GUESSING);
+      member.next("Authenticate").fail(denial("AuthFailed"));
       var error = assertThrows(KeelException.Denied.class, leaders.iterator()::hasNext);
-      assertTrue(error.getMessage().contains("authentication failed"));
+      assertEquals("AuthFailed", error.reason());
     }
   }
 
@@ -353,10 +358,8 @@ class RetriesTest {
         read.reply(DONE.toBuilder().setHeader(ResponseHeader.newBuilder().setRevision(1)).build());
         read = member.next("Config");
       }
-      read.fail(Status.UNAUTHENTICATED, "etcdserver: invalid auth token");
-      member
-          .next("Authenticate")
-          .fail(Status.INVALID_ARGUMENT, "etcdserver: authentication failed");
+      read.fail(OLD_TOKEN);
+      member.next("Authenticate").fail(denial("AuthFailed"));
       assertFails(KeelException.Denied.class, load);
     }
   }
@@ -368,14 +371,6 @@ class RetriesTest {
     do {
       text = assertThrows(KeelException.class, () -> hasty.put("k", "v")).getMessage();
     } while (!text.contains("it answers but has no leader"));
-  }
-
-  @Test
-  void aRequestThatIsTooLargeNamesTheLimit() throws Exception {
-    var put = keel.async().put("k", "v");
-    member.next("Put").fail(Status.INVALID_ARGUMENT, "etcdserver: request is too large");
-    String text = assertThrows(CompletionException.class, put::join).getMessage();
-    assertTrue(text.contains("--max-request-bytes"), text);
   }
 
   @Test
@@ -421,7 +416,7 @@ class RetriesTest {
     try (Watch<Event> watch = opening.join()) {
       first.send(events(5, "a").build());
       first.send(events(7, "b").setFragment(true).build());
-      first.fail(Status.UNAVAILABLE, "etcdserver: no leader");
+      first.fail(NO_LEADER);
       var second = member.next("Watch");
       assertEquals(6, WatchRequest.parseFrom(second.bytes()).getCreateRequest().getStartRevision());
       second.send(created.build());
@@ -444,10 +439,10 @@ class RetriesTest {
     assertEquals(1, WatchRequest.parseFrom(stream.bytes()).getCreateRequest().getStartRevision());
     stream.send(created.build());
     try (Watch<Event> watch = opening.join()) {
-      stream.fail(Status.UNAVAILABLE, "etcdserver: no leader");
+      stream.fail(NO_LEADER);
       var refusal = created.clone().setCanceled(true);
       for (int i = 0; i < 6; i++) {
-        member.next("Watch").send(refusal.setCancelReason("etcdserver: too many requests").build());
+        member.next("Watch").send(refusal.setCancelDetails(BUSY).build());
       }
       stream = member.next("Watch");
       stream.send(created.build());

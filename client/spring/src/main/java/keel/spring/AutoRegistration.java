@@ -107,7 +107,8 @@ final class AutoRegistration
     } catch (KeelException.Denied e) {
       throw new KeelException.Denied(
           "cannot register under services/%s/: grant that, or set keel.discovery.register=false: %s"
-              .formatted(service, e.getMessage()));
+              .formatted(service, e.getMessage()),
+          e);
     }
     String address = registration.getInstanceId();
     if (registry.wasAccepted(registration)) {

@@ -8,8 +8,6 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
 import org.springframework.boot.env.PropertiesPropertySourceLoader;
@@ -20,14 +18,14 @@ import org.springframework.core.env.PropertySource;
 import org.springframework.core.io.ByteArrayResource;
 import org.yaml.snakeyaml.LoaderOptions;
 import org.yaml.snakeyaml.Yaml;
+import org.yaml.snakeyaml.error.Mark;
+import org.yaml.snakeyaml.error.MarkedYAMLException;
 import org.yaml.snakeyaml.nodes.MappingNode;
 import org.yaml.snakeyaml.nodes.Node;
 import org.yaml.snakeyaml.nodes.Tag;
 
 /** Reads a key such as application.yaml in the way in which Spring reads that file. */
 final class Documents {
-  private static final Pattern POSITION = Pattern.compile("line \\d+, column \\d+");
-
   private Documents() {}
 
   /** Returns the properties of each document in the text that applies to the active profiles. */
@@ -63,8 +61,9 @@ final class Documents {
           : new YamlPropertySourceLoader().load(name, toResource(text));
     } catch (IOException | RuntimeException e) {
       // The parser's message quotes the document, which may have secrets.
-      Matcher position = POSITION.matcher(String.valueOf(e.getMessage()));
-      String place = position.results().map(at -> " at " + at.group()).reduce("", (a, b) -> b);
+      Mark at = e instanceof MarkedYAMLException marked ? marked.getProblemMark() : null;
+      String place =
+          at == null ? "" : " at line " + (at.getLine() + 1) + ", column " + (at.getColumn() + 1);
       throw new IllegalArgumentException("the key \"" + name + "\" has a syntax error" + place);
     }
   }

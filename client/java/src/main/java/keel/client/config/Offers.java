@@ -8,6 +8,7 @@ import keel.client.KeelClient;
 import keel.client.Listing;
 import keel.client.Range;
 import keel.client.errors.KeelException;
+import keel.client.internal.Errors;
 import keel.client.internal.live.Json;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -54,7 +55,7 @@ final class Offers {
 
   /** A refused login has the same class as a missing permission, but says nothing about it. */
   static void rethrowRefusedLogin(KeelException.Denied error) {
-    if (!error.getMessage().contains("permission denied")) {
+    if (!Errors.isMissingPermission(error)) {
       throw error;
     }
   }

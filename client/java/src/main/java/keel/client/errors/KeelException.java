@@ -1,10 +1,11 @@
 package keel.client.errors;
 
+import java.nio.charset.StandardCharsets;
 import java.util.Optional;
 
 /**
- * The error of a call. The nested classes are its kinds; a refusal of no such kind, such as a full
- * disk, has this class itself.
+ * The error of a call. The nested classes are its kinds; an error of no such kind has this class
+ * itself. The message is only for people, so decide by the class and by {@link #reason}.
  *
  * <p>The client has already retried whatever a retry can cure. A write that fails has had no
  * effect, unless the error is {@link OutcomeUnknown}.
@@ -12,24 +13,48 @@ import java.util.Optional;
 public class KeelException extends RuntimeException {
   private static final long serialVersionUID = 1;
 
+  private String reason = "";
+  private byte[] key = {};
+  private String index = "";
+
   /** Creates an error. */
   public KeelException(String message) {
     super(message);
   }
 
-  /** Creates an error with a cause. */
+  /** Creates an error with a cause. If that is of this class too, its details are kept. */
   public KeelException(String message, Throwable cause) {
     super(message, cause);
+    if (cause instanceof KeelException refusal) {
+      initDetails(refusal.reason, refusal.key, refusal.index);
+    }
   }
 
-  /** Returns the key that has caused a refusal, if the message ends with one. */
+  /** Sets the details that a member has sent. Call it before the error is thrown. */
+  public final void initDetails(String reason, byte[] key, String index) {
+    this.reason = reason;
+    this.key = key.clone();
+    this.index = index;
+  }
+
+  /** Returns the cluster's name for the exact error, such as "NotUnique", or an empty string. */
+  public String reason() {
+    return reason;
+  }
+
+  /** Returns the key, row or table that a refusal is about; at most its first 256 bytes. */
   public Optional<String> key() {
-    String marker = ": key \"";
-    String message = String.valueOf(getMessage());
-    int start = message.lastIndexOf(marker) + marker.length();
-    return start >= marker.length() && start < message.length() && message.endsWith("\"")
-        ? Optional.of(message.substring(start, message.length() - 1))
-        : Optional.empty();
+    return keyBytes().map(bytes -> new String(bytes, StandardCharsets.UTF_8));
+  }
+
+  /** Like {@link #key}, for a key that is not text. */
+  public Optional<byte[]> keyBytes() {
+    return key.length == 0 ? Optional.empty() : Optional.of(key.clone());
+  }
+
+  /** Returns the fields of the unique index that a write has violated, separated by commas. */
+  public Optional<String> index() {
+    return index.isEmpty() ? Optional.empty() : Optional.of(index);
   }
 
   /** No member has answered in time, or the client is overloaded. Nothing was written. */
@@ -74,6 +99,11 @@ public class KeelException extends RuntimeException {
     /** Creates the error. */
     public Denied(String message) {
       super(message);
+    }
+
+    /** Creates the error with a cause. */
+    public Denied(String message, Throwable cause) {
+      super(message, cause);
     }
   }
 
@@ -178,7 +208,37 @@ public class KeelException extends RuntimeException {
     }
   }
 
-  /** The server is not Keel, or a proxy does not forward the call. */
+  /** The store has reached its quota, or a disk is nearly full. Nothing was written. */
+  public static final class NoSpace extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public NoSpace(String message) {
+      super(message);
+    }
+  }
+
+  /** An operator has made the cluster read-only, or it is a standby. Nothing was written. */
+  public static final class ReadOnly extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public ReadOnly(String message) {
+      super(message);
+    }
+  }
+
+  /** Another cluster has taken over, and no endpoint leads to it. Nothing was written. */
+  public static final class Fenced extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public Fenced(String message) {
+      super(message);
+    }
+  }
+
+  /** The server is not Keel or is too old for the call, or a proxy does not forward it. */
   public static final class Unsupported extends KeelException {
     private static final long serialVersionUID = 1;
 

@@ -1,11 +1,11 @@
 package keel.client.internal;
 
 import io.grpc.Metadata;
-import io.grpc.Status;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.ErrorDetails.Retry;
 
 /**
  * One request with all its attempts. It picks a member, adds another one if the reply is late,
@@ -15,17 +15,15 @@ final class Call implements Dispatcher.Task {
   // An attempt waits this long for a connection. Once it is sent it has no time limit of its own,
   // because a slow request would be just as slow at the next member.
   private static final long CONNECT_TIMEOUT_US = 2_000_000;
-  // After so many internal errors, or refusals of a fresh token, no further attempt will succeed.
-  private static final int STUBBORN_FAILURES_MAX = 3;
   private static final Metadata.Key<String> TRACEPARENT =
       Metadata.Key.of("traceparent", Metadata.ASCII_STRING_MARSHALLER);
 
   final Request request;
   final CompletableFuture<byte[]> reply = new CompletableFuture<>();
+  final Dispatcher.Patience patience;
 
   private final Dispatcher dispatcher;
   private final String traceparent;
-  private final Dispatcher.Patience patience;
   private final long startedUs = Time.nowUs();
   private final List<Attempt> running = new ArrayList<>(2);
   private Session.Ticket ticket;
@@ -35,7 +33,7 @@ final class Call implements Dispatcher.Task {
   // This error waits for the other attempts, which may still execute the write or bring its reply.
   private Exchange deferred;
   private Member failedAt;
-  private int internalErrors;
+  private int stubbornFailures;
   private int tokenRefusals;
   private int immediateRetries;
   private int pauses;
@@ -44,15 +42,14 @@ final class Call implements Dispatcher.Task {
   private final class Attempt {
     final Exchange exchange;
     final int login = dispatcher.login.generation();
+    // The cluster that must answer, or 0 for any.
+    final long clusterId;
     // Its member is silent, and another attempt has taken over.
     boolean isReplaced;
 
     Attempt(Member member, long clusterId) {
-      exchange =
-          new Exchange(
-              member,
-              ended ->
-                  dispatcher.discovery.checkCluster(ended, clusterId, () -> onAttemptEnd(this)));
+      this.exchange = new Exchange(member, ended -> onAttemptEnd(this));
+      this.clusterId = clusterId;
     }
   }
 
@@ -131,11 +128,14 @@ final class Call implements Dispatcher.Task {
     if (hasEnded) {
       return;
     }
-    if (dispatcher.login.isNeeded() && request.kind() != Request.Kind.LOGIN) {
+    KeelException fenced = dispatcher.members.checkFenced(startedUs);
+    if (fenced != null) {
+      fail(fenced);
+    } else if (dispatcher.login.isNeeded() && request.kind() != Request.Kind.LOGIN) {
       dispatcher.login.await(this::onLogin);
-      return;
+    } else {
+      send(dispatcher.members.pick(request.kind().prefersLeader(), failedAt));
     }
-    send(dispatcher.members.pick(request.kind().prefersLeader(), failedAt));
   }
 
   private void onLogin(KeelException error) {
@@ -148,7 +148,7 @@ final class Call implements Dispatcher.Task {
 
   private void send(Member member) {
     Metadata metadata =
-        request.kind() == Request.Kind.LOGIN ? new Metadata() : dispatcher.login.newMetadata();
+        request.kind() == Request.Kind.LOGIN ? Rpc.newMetadata() : dispatcher.login.newMetadata();
     long clusterId = dispatcher.discovery.addClusterId(member, metadata);
     if (ticket != null) {
       ticket.addTo(metadata);
@@ -196,29 +196,32 @@ final class Call implements Dispatcher.Task {
   }
 
   private void onAttemptEnd(Attempt attempt) {
-    if (!running.remove(attempt)) {
-      return; // The call has ended during the check of the cluster.
-    }
+    running.remove(attempt);
     Exchange exchange = attempt.exchange;
-    if (exchange.status.isOk()) {
+    if (exchange.failure == null && Discovery.isForeign(exchange.reply, attempt.clusterId)) {
+      exchange.fail(Failure.FOREIGN_ANSWER);
+    }
+    Failure failure = exchange.failure;
+    if (failure == null) {
       onSuccess(exchange);
       return;
     }
-    Outcome outcome = exchange.outcome();
-    mayBeExecuted |= outcome == Outcome.UNKNOWN || outcome == Outcome.REPLY_LOST;
+    mayBeExecuted |= failure.mayBeExecuted();
     failedAt = exchange.member;
-    if (!outcome.isRefusal() && !exchange.member.refusesTls()) {
+    if (!failure.isRefusal() && !exchange.member.refusesTls()) {
       dispatcher.outage.noteFailure(exchange.startedUs);
     }
-    dispatcher.noteFailure(exchange.member, exchange.status);
-    if (deferred != null) {
+    dispatcher.noteFailure(exchange.member, failure);
+    if (failure.isVerdict()) {
+      finish(null, Errors.toException(failure, exchange.member));
+    } else if (deferred != null) {
       if (running.isEmpty()) {
         Exchange earlier = deferred;
         deferred = null;
         onFailure(earlier);
       }
     } else if (!attempt.isReplaced) {
-      onActiveAttemptFailed(attempt, outcome);
+      onActiveAttemptFailed(attempt);
     }
   }
 
@@ -235,48 +238,46 @@ final class Call implements Dispatcher.Task {
     finish(exchange.reply, null);
   }
 
-  private void onActiveAttemptFailed(Attempt attempt, Outcome outcome) {
+  private void onActiveAttemptFailed(Attempt attempt) {
     Exchange exchange = attempt.exchange;
+    Failure failure = exchange.failure;
     boolean hasActiveAttempt = running.stream().anyMatch(other -> !other.isReplaced);
     if (request.kind() != Request.Kind.LOGIN
-        && outcome.isRefusal()
-        && dispatcher.login.noteRefusal(Errors.textOf(exchange.status), attempt.login)) {
+        && dispatcher.login.noteRefusal(failure, attempt.login)) {
       if (hasActiveAttempt) {
         return;
       }
-      if (++tokenRefusals > STUBBORN_FAILURES_MAX) {
-        fail(
-            new KeelException.Denied("a new login was refused: " + Errors.textOf(exchange.status)));
+      if (++tokenRefusals > Failure.STUBBORN_MAX) {
+        fail(Errors.toException(failure.details(), "a new login was refused: " + failure.text()));
       } else {
         tryNext();
       }
       return;
     }
-    boolean lacksReply =
-        outcome == Outcome.REPLY_LOST
-            || outcome == Outcome.SESSION_GONE
-            || outcome == Outcome.REFUSED_AT_ENTRY;
+    boolean lacksReply = failure.isRefusal() || failure.retry() == Retry.IN_NEW_SESSION;
     if (lacksReply && ticket != null && !running.isEmpty()) {
       deferred = exchange;
-    } else if (lacksReply || outcome == Outcome.REFUSED || !hasActiveAttempt) {
+    } else if (lacksReply || !hasActiveAttempt) {
       onFailure(exchange);
     }
   }
 
   private void onFailure(Exchange exchange) {
-    Status status = exchange.status;
-    switch (exchange.outcome()) {
-      case REFUSED -> finish(null, Errors.toException(status, request.rpc(), exchange.member));
-      case REFUSED_AT_ENTRY, REPLY_LOST ->
-          fail(Errors.toException(status, request.rpc(), exchange.member));
-      case UNSENT -> retry(true);
-      case NOT_DONE -> {
-        patience.noteRefusal(status);
-        retry(false);
-      }
-      case SESSION_FULL -> onSessionFull();
-      case SESSION_GONE -> onSessionGone(status);
-      case UNKNOWN -> onUnknown(exchange);
+    Failure failure = exchange.failure;
+    patience.noteFailure(failure);
+    if (request.kind() == Request.Kind.OPEN) {
+      dispatcher.session.noteFailureToOpen(failure);
+    }
+    stubbornFailures = failure.countStubborn(stubbornFailures);
+    if (failure.isRefusal() || stubbornFailures >= Failure.STUBBORN_MAX) {
+      fail(Errors.toException(failure, exchange.member));
+      return;
+    }
+    switch (failure.retry()) {
+      case LATER -> retry(false);
+      case AFTER_EARLIER_WRITES -> onSessionFull();
+      case IN_NEW_SESSION -> onSessionGone(exchange);
+      default -> retry(true);
     }
   }
 
@@ -290,31 +291,17 @@ final class Call implements Dispatcher.Task {
     }
   }
 
-  private void onSessionGone(Status status) {
+  private void onSessionGone(Exchange exchange) {
     if (ticket != null) {
       dispatcher.session.onGone(ticket);
     }
     // If an earlier attempt has executed the write, its reply was lost with the session.
     if (ticket == null || (mayBeExecuted && request.kind() != Request.Kind.REPEATABLE_WRITE)) {
-      fail(new KeelException(Errors.textOf(status)));
+      fail(Errors.toException(exchange.failure, exchange.member));
     } else {
       dispatcher.session.release(this, ticket);
       ticket = null;
       dispatcher.session.admit(this);
-    }
-  }
-
-  private void onUnknown(Exchange exchange) {
-    Status.Code code = exchange.status.getCode();
-    // gRPC uses these codes for broken connections too, but then the status has a cause.
-    boolean isInternal =
-        (code == Status.Code.UNKNOWN || code == Status.Code.INTERNAL)
-            && exchange.status.getCause() == null;
-    if (!isInternal || ++internalErrors < STUBBORN_FAILURES_MAX) {
-      retry(true);
-    } else {
-      Member member = exchange.member;
-      fail(new KeelException(member + ": " + Errors.explain(exchange.status, member.endpoint)));
     }
   }
 

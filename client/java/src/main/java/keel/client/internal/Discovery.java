@@ -3,6 +3,7 @@ package keel.client.internal;
 import com.google.protobuf.CodedInputStream;
 import com.google.protobuf.WireFormat;
 import io.grpc.Metadata;
+import io.grpc.Status;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -10,6 +11,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.ErrorDetails.Retry;
 import keel.client.internal.etcdserverpb.AuthStatusResponse;
 import keel.client.internal.etcdserverpb.MemberListResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
@@ -81,26 +83,6 @@ final class Discovery {
     return id != 0 && id != expectedId;
   }
 
-  /** Rejects the answer unless it comes from the expected cluster, and then goes on. */
-  void checkCluster(Exchange exchange, long expectedId, Runnable then) {
-    if (expectedId == 0 || !Errors.needsConfirmation(exchange.status)) {
-      if (exchange.status.isOk() && isForeign(exchange.reply, expectedId)) {
-        exchange.rejectAsForeign();
-      }
-      then.run();
-      return;
-    }
-    send(
-        exchange.member,
-        Rpc.MEMBER_LIST,
-        list -> {
-          if (!list.status.isOk() || isForeign(list.reply, expectedId)) {
-            exchange.rejectAsForeign();
-          }
-          then.run();
-        });
-  }
-
   private static ResponseHeader readHeader(byte[] reply) {
     try {
       CodedInputStream input = CodedInputStream.newInstance(reply);
@@ -153,7 +135,7 @@ final class Discovery {
         Rpc.AUTH_STATUS,
         exchange -> {
           onAuthStatus(exchange);
-          if (exchange.status.isOk() && member.isVerified) {
+          if (exchange.failure == null && member.isVerified) {
             send(member, Rpc.STATUS, this::onStatus);
           } else {
             waitingFor.remove(member);
@@ -162,7 +144,7 @@ final class Discovery {
   }
 
   private void onAuthStatus(Exchange exchange) {
-    if (exchange.status.isOk()) {
+    if (exchange.failure == null) {
       identify(exchange.member, Rpc.parse(AuthStatusResponse.parser(), exchange.reply).getHeader());
     }
   }
@@ -174,21 +156,27 @@ final class Discovery {
   private void onStatus(Exchange exchange) {
     Member member = exchange.member;
     waitingFor.remove(member);
-    if (exchange.status.isOk()) {
+    if (exchange.failure == null) {
       long tookUs = Time.nowUs() - exchange.startedUs;
       member.roundTripUs = member.roundTripUs == 0 ? tookUs : Math.min(member.roundTripUs, tookUs);
       noteStatus(member, Rpc.parse(StatusResponse.parser(), exchange.reply));
-    } else if (!exchange.outcome().isRefusal()) {
-      return;
-    } else if (!member.isSeed && Login.isRefusal(Errors.textOf(exchange.status))) {
+    } else if (!member.isSeed && refusesToken(exchange.failure)) {
       // The address may have passed to another cluster, which refuses every token.
       send(member, Rpc.AUTH_STATUS, this::onAuthStatus);
+      return;
+    } else if (!exchange.failure.isRefusal()) {
       return;
     }
     if (needsList && member.isCandidate() && !member.isSilent) {
       needsList = false;
       send(member, Rpc.MEMBER_LIST, this::onMemberList);
     }
+  }
+
+  // The errors of etcd have only a code.
+  private static boolean refusesToken(Failure failure) {
+    return failure.retry() == Retry.AFTER_LOGIN
+        || failure.status().getCode() == Status.Code.UNAUTHENTICATED;
   }
 
   private void noteStatus(Member member, StatusResponse status) {
@@ -217,7 +205,7 @@ final class Discovery {
   }
 
   private void onMemberList(Exchange exchange) {
-    if (!exchange.status.isOk()) {
+    if (exchange.failure != null) {
       needsList = true;
       return;
     }

@@ -2,8 +2,6 @@ package keel.client.internal;
 
 import com.google.protobuf.Parser;
 import io.grpc.ManagedChannel;
-import io.grpc.Metadata;
-import io.grpc.Status;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
@@ -15,6 +13,7 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.ErrorDetails.Retry;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -79,21 +78,28 @@ public final class Dispatcher {
     private final long startedUs = Time.nowUs();
     private int ticks;
     // A member forgets its failure when it answers another request.
-    private String lastRefusal = "";
+    private Failure lastRefusal;
 
     Patience(long limitUs) {
       this.limitUs = limitUs;
     }
 
-    void noteRefusal(Status status) {
-      lastRefusal = " (the last refusal: " + Errors.textOf(status) + ")";
+    /** A fenced cluster says nothing about the one that the request is waiting for. */
+    void noteFailure(Failure failure) {
+      if (failure.isFromMember()
+          && (failure.retry() == Retry.LATER || failure.retry() == Retry.AT_OTHER_MEMBER)) {
+        lastRefusal = failure;
+      }
     }
 
     /** Returns the error of a request that should give up, or null. Call it once per tick. */
     KeelException check(long nowUs) {
       if (nowUs >= startedUs + limitUs) {
-        KeelException error =
-            members.toError("no reply within " + limitUs / 1000 + " ms" + lastRefusal, startedUs);
+        String summary = "no reply within " + limitUs / 1000 + " ms";
+        if (lastRefusal != null) {
+          summary += " (the last refusal: " + lastRefusal.text() + ")";
+        }
+        KeelException error = members.toError(summary, startedUs, lastRefusal);
         error.initCause(new TimeoutException());
         return error;
       }
@@ -106,7 +112,7 @@ public final class Dispatcher {
           waitedUs >= FIRST_CONTACT_US
               || members.allCandidates(Member::refusesTls)
               || (waitedUs >= FIRST_CONTACT_US / 2 && members.allCandidates(Member::refusesCalls));
-      return isHopeless ? members.toError("cannot connect to any endpoint", startedUs) : null;
+      return isHopeless ? members.toError("cannot connect to any endpoint", startedUs, null) : null;
     }
   }
 
@@ -177,11 +183,6 @@ public final class Dispatcher {
     return error.getCause() instanceof TimeoutException;
   }
 
-  /** Returns whether a member has refused the login without checking the password. */
-  public static boolean isUncheckedLogin(KeelException error) {
-    return error.getMessage().contains("too many wrong passwords");
-  }
-
   /** Starts a call of the client itself, and passes either its reply or its error. */
   <T> void submitOwn(Request request, Parser<T> parser, BiConsumer<T, KeelException> then) {
     submitOwn(request, timeoutUs, parser, then);
@@ -215,7 +216,10 @@ public final class Dispatcher {
     if (!isClosed) {
       new Exchange(member, connection, unlessClosed)
           .start(
-              rpc, request, rpc == Rpc.AUTH_STATUS ? new Metadata() : login.newMetadata(), limitUs);
+              rpc,
+              request,
+              rpc == Rpc.AUTH_STATUS ? Rpc.newMetadata() : login.newMetadata(),
+              limitUs);
     }
   }
 
@@ -243,13 +247,14 @@ public final class Dispatcher {
   }
 
   /** Looks for the leader again if the error of a call or stream suggests a change. */
-  void noteFailure(Member member, Status status) {
-    if (status.getCode() != Status.Code.UNAVAILABLE
-        && status.getCode() != Status.Code.DEADLINE_EXCEEDED
-        && !Errors.textOf(status).equals("etcdserver: not leader")) {
+  void noteFailure(Member member, Failure failure) {
+    Retry retry = failure.retry();
+    if (retry != Retry.AT_OTHER_MEMBER
+        && retry != Retry.AT_OTHER_ADDRESS
+        && retry != Retry.AT_OTHER_CLUSTER) {
       return;
     }
-    if (Errors.isFromMember(status) && member.isCandidate()) {
+    if (retry == Retry.AT_OTHER_MEMBER && failure.isFromMember() && member.isCandidate()) {
       silence.noteNoLeader(member);
     }
     if (member.id == members.leaderId) {

@@ -2,48 +2,28 @@ package keel.client.internal;
 
 import io.grpc.Status;
 import io.grpc.netty.shaded.io.netty.handler.ssl.NotSslRecordException;
+import io.grpc.netty.shaded.io.netty.handler.ssl.SslClosedEngineException;
+import io.grpc.netty.shaded.io.netty.handler.ssl.SslHandshakeTimeoutException;
+import java.net.ConnectException;
+import java.net.NoRouteToHostException;
 import java.net.UnknownHostException;
 import java.security.cert.CertificateException;
-import java.util.Map;
-import java.util.Objects;
-import java.util.function.Function;
 import javax.net.ssl.SSLException;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.ErrorDetails;
 
-/** Turns the statuses of gRPC into the exceptions of the API, and into words. */
-final class Errors {
-  // The details that follow these beginnings may contain any words.
-  private static final Map<String, Function<String, KeelException>> TABLE_ERRORS =
-      Map.of(
-          "etcdserver: no such table or queue", KeelException.NotFound::new,
-          "etcdserver: the row does not exist", KeelException.NotFound::new,
-          "etcdserver: another row has the same value", KeelException.AlreadyExists::new,
-          "etcdserver: the row does not have the expected value", KeelException.NotAsExpected::new,
-          "etcdserver: the claim of the task has ended", KeelException.ClaimLost::new,
-          "etcdserver: the value does not fit its table", KeelException.InvalidArgument::new,
-          "etcdserver: invalid request for a table", KeelException.InvalidArgument::new,
-          "etcdserver: no complete index fits the query", KeelException.InvalidArgument::new);
-
-  // The outcome is unknown, because that cluster may be a restored one that the client will follow.
-  static final Status FOREIGN_ANSWER =
-      Status.UNAVAILABLE.withDescription("another cluster may have answered at this address");
-
+/** Turns failed attempts into the exceptions of the API, and into words. */
+public final class Errors {
   private Errors() {}
 
-  static String textOf(Status status) {
-    return Objects.requireNonNullElse(status.getDescription(), status.getCode().name());
+  /** Returns whether a member has refused the login without checking the password. */
+  public static boolean isUncheckedLogin(KeelException error) {
+    return error.reason().equals("TooManyLogins");
   }
 
-  /** Returns whether a member has sent this error, rather than the transport or a proxy. */
-  static boolean isFromMember(Status status) {
-    return textOf(status).startsWith("etcdserver:");
-  }
-
-  /** An error has no header. These are rare, and would mislead if another cluster sent them. */
-  static boolean needsConfirmation(Status status) {
-    return status.getCode() == Status.Code.UNIMPLEMENTED
-        || textOf(status).startsWith("etcdserver: mvcc: required revision")
-        || textOf(status).startsWith("etcdserver: requested lease not found");
+  /** Tells a missing permission from a failed login, which has the same class. */
+  public static boolean isMissingPermission(KeelException error) {
+    return error instanceof KeelException.Denied && error.reason().equals("PermissionDenied");
   }
 
   static boolean isUnknownHost(Status status) {
@@ -54,58 +34,46 @@ final class Errors {
     return new KeelException.Closed("the client is closed");
   }
 
-  /** Returns the exception for an error that a member has sent. */
-  static KeelException toException(Status status, Rpc rpc, Member member) {
-    String text = textOf(status);
-    for (var error : TABLE_ERRORS.entrySet()) {
-      if (text.startsWith(error.getKey())) {
-        return error.getValue().apply(text);
-      }
+  /** Returns the exception for the failure with which a request ends at this member. */
+  static KeelException toException(Failure failure, Member member) {
+    if (failure.isFromMember()) {
+      return toException(failure.details(), failure.text());
     }
-    // Some messages end with details or a quoted key, which may contain any words.
-    String words = text.split("[\"(]", 2)[0];
-    if (words.contains("authentication failed") || words.contains("too many wrong passwords")) {
-      return new KeelException.Denied("the login failed: check the user and password: " + text);
-    }
-    if (words.contains("user name is empty")) {
-      return new KeelException.Denied(
-          "the cluster needs a login: set a user and password: " + text);
-    }
-    if (words.contains("revision has been compacted")) {
-      return new KeelException.Compacted(text);
-    }
-    if (words.contains("requested lease not found")) {
-      return new KeelException.LeaseNotFound(text);
-    }
-    if (words.contains("too many operations in txn")) {
-      return new KeelException.InvalidArgument(
-          text
-              + ": split the transaction; transact allows 2,000 reads and writes, and commit as"
-              + " many as the server's --max-txn-ops (128 by default)");
-    }
-    if (words.contains("request is too large") || words.contains("message larger than max")) {
-      return new KeelException.InvalidArgument(
-          text
-              + ": write less at once, or raise the server's --max-request-bytes"
-              + " (1.5 MiB by default)");
-    }
-    if (words.contains("not a decimal 64-bit number")) {
-      return new KeelException.InvalidArgument(text);
-    }
-    return switch (status.getCode()) {
-      case INVALID_ARGUMENT -> new KeelException.InvalidArgument(text);
+    String text = member + ": " + explain(failure, member);
+    return switch (failure.status().getCode()) {
       case PERMISSION_DENIED, UNAUTHENTICATED -> new KeelException.Denied(text);
-      case ALREADY_EXISTS -> new KeelException.AlreadyExists(text);
-      case OUT_OF_RANGE ->
-          words.contains("future revision") || rpc != Rpc.TXN
-              ? new KeelException.InvalidArgument(text)
-              : new KeelException.OutOfRange(text);
       case UNIMPLEMENTED ->
           new KeelException.Unsupported(
               "the server is not Keel: if it is etcd, use etcd's own client; if it is a proxy, let"
-                  + (" it forward the services keel.api.* (" + member + ": " + text + ")"));
-      default -> new KeelException(text);
+                  + (" it forward the services keel.api.* (" + text + ")"));
+      default -> new KeelException.Unavailable(text);
     };
+  }
+
+  static KeelException toException(ErrorDetails details, String text) {
+    KeelException error =
+        switch (details.getKind()) {
+          case UNAVAILABLE -> new KeelException.Unavailable(text);
+          case INVALID_ARGUMENT -> new KeelException.InvalidArgument(text);
+          case PERMISSION_DENIED -> new KeelException.Denied(text);
+          case NOT_FOUND -> new KeelException.NotFound(text);
+          case ALREADY_EXISTS -> new KeelException.AlreadyExists(text);
+          case NOT_AS_EXPECTED -> new KeelException.NotAsExpected(text);
+          case OUT_OF_RANGE -> new KeelException.OutOfRange(text);
+          case COMPACTED -> new KeelException.Compacted(text);
+          case LEASE_NOT_FOUND -> new KeelException.LeaseNotFound(text);
+          case CLAIM_LOST -> new KeelException.ClaimLost(text);
+          case CONFLICT -> new KeelException.Conflict(text);
+          case NO_SPACE -> new KeelException.NoSpace(text);
+          case READ_ONLY -> new KeelException.ReadOnly(text);
+          case FENCED -> new KeelException.Fenced(text);
+          case UNSUPPORTED -> new KeelException.Unsupported(text);
+          // No member sends the library's own kinds. Without a default, a new kind needs a case.
+          case OTHER, UNRECOGNIZED, OUTCOME_UNKNOWN, TLS, CLUSTER_CHANGED, CLOSED ->
+              new KeelException(text);
+        };
+    error.initDetails(details.getReason(), details.getKey().toByteArray(), details.getIndex());
+    return error;
   }
 
   /** Describes an exception in the client's own code or in its libraries. */
@@ -127,15 +95,18 @@ final class Errors {
           + ("host name (" + untrusted.getMessage() + ")");
     }
     Throwable alert = findCause(status, SSLException.class);
-    if (alert != null && String.valueOf(alert.getMessage()).contains("fatal alert")) {
+    if (alert != null
+        && !(alert instanceof SslHandshakeTimeoutException)
+        && !(alert instanceof SslClosedEngineException)) {
       return "the member has refused the TLS connection: check this client's certificate ("
           + (alert.getMessage() + ")");
     }
     return null;
   }
 
-  /** Returns why an attempt at this endpoint has failed. */
-  static String explain(Status status, Endpoint endpoint) {
+  /** Returns why an attempt at this member has failed. */
+  static String explain(Failure failure, Member member) {
+    Status status = failure.status();
     String tls = explainTls(status);
     if (tls != null) {
       return tls;
@@ -143,7 +114,7 @@ final class Errors {
     if (isUnknownHost(status)) {
       return "the host name is unknown";
     }
-    String text = textOf(status).lines().findFirst().orElse("");
+    String text = failure.text().lines().findFirst().orElse("");
     if (findCause(status, LinkageError.class) != null) {
       return explainOwnFailure(findCause(status, LinkageError.class));
     }
@@ -151,9 +122,13 @@ final class Errors {
       text = String.valueOf(status.getCause().getMessage());
     }
     // A member that expects TLS, or another certificate, may just close the connection.
-    if (text.matches("(?si).*(closed|reset|broken pipe|SETTINGS).*") && !isFromMember(status)) {
+    if (!member.hasAnswered
+        && status.getCode() != Status.Code.DEADLINE_EXCEEDED
+        && !failure.isStubborn()
+        && findCause(status, ConnectException.class) == null
+        && findCause(status, NoRouteToHostException.class) == null) {
       return text
-          + (endpoint.usesTls()
+          + (member.endpoint.usesTls()
               ? " (the member may not use TLS, or may refuse this client's certificate)"
               : " (if the member uses TLS, use https:// and set the certificate files)");
     }

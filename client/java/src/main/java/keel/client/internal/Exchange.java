@@ -13,8 +13,8 @@ import java.util.function.Consumer;
 final class Exchange extends ClientCall.Listener<byte[]> {
   final Member member;
   final long startedUs = Time.nowUs();
-  // These two are set when the exchange ends. The reply is valid only if the status is OK.
-  Status status;
+  // When the exchange has ended, it has succeeded with this reply, unless it has a failure.
+  Failure failure;
   byte[] reply;
   // For an upload, this is its size plus that of the uploads ahead of it.
   long queuedBytes;
@@ -24,6 +24,7 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   private final SendTracer tracer = new SendTracer();
   private ClientCall<byte[], byte[]> call;
   private int uploadBytes;
+  private boolean hasEnded;
 
   /** The callback runs later on the loop, unless the exchange is cancelled. */
   Exchange(Member member, Consumer<Exchange> onEnd) {
@@ -55,7 +56,7 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   }
 
   void cancel() {
-    end(Status.CANCELLED);
+    end();
     if (call != null) {
       call.cancel("the client needs no reply", null);
     }
@@ -64,15 +65,15 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   /** Ends the exchange with DEADLINE_EXCEEDED. */
   void expire() {
     cancel();
-    status = Status.DEADLINE_EXCEEDED.withDescription("no reply came in time");
-    member.noteResult(status);
+    Status status = Status.DEADLINE_EXCEEDED.withDescription("no reply came in time");
+    fail(new Failure(status, null, wasSent()));
     onEnd.accept(this);
   }
 
-  /** Discards the answer of an exchange that has ended. */
-  void rejectAsForeign() {
-    status = Errors.FOREIGN_ANSWER;
-    member.noteResult(status);
+  /** Sets the result of an exchange that has ended, even if it has a reply. */
+  void fail(Failure result) {
+    failure = result;
+    member.noteFailure(result);
   }
 
   /** Returns false only if the request certainly has not left this process. */
@@ -84,10 +85,6 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     return Time.nowUs() - startedUs;
   }
 
-  Outcome outcome() {
-    return Outcome.of(status, wasSent());
-  }
-
   @Override
   public void onMessage(byte[] message) {
     reply = message;
@@ -96,17 +93,22 @@ final class Exchange extends ClientCall.Listener<byte[]> {
 
   @Override
   public void onClose(Status result, Metadata trailers) {
-    if (status != null) {
+    if (hasEnded) {
       return;
     }
-    boolean lacksReply = result.isOk() && reply == null;
-    end(lacksReply ? Status.UNAVAILABLE.withDescription("the member sent no reply") : result);
-    member.noteResult(status);
+    end();
+    if (!result.isOk()) {
+      fail(Failure.of(result, trailers, wasSent()));
+    } else if (reply == null) {
+      fail(new Failure(Status.UNAVAILABLE.withDescription("the member sent no reply"), null, true));
+    } else {
+      member.noteAnswer();
+    }
     onEnd.accept(this);
   }
 
-  private void end(Status result) {
-    status = result;
+  private void end() {
+    hasEnded = true;
     member.uploadBytes -= uploadBytes;
     uploadBytes = 0;
   }

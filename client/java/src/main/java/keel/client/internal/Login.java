@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.ErrorDetails.Retry;
 import keel.client.internal.etcdserverpb.AuthenticateRequest;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 
@@ -12,12 +13,6 @@ import keel.client.internal.etcdserverpb.AuthenticateResponse;
 final class Login {
   private static final Metadata.Key<String> TOKEN =
       Metadata.Key.of("token", Metadata.ASCII_STRING_MARSHALLER);
-  // With this metadata, a denial names the user and the key.
-  private static final Metadata.Key<String> DETAILS =
-      Metadata.Key.of("keel-details", Metadata.ASCII_STRING_MARSHALLER);
-  // The last one means that authentication was enabled after the client had found it disabled.
-  private static final List<String> REFUSALS =
-      List.of("invalid auth token", "revision of auth store is old", "user name is empty");
 
   private final Dispatcher dispatcher;
   private final Settings settings;
@@ -29,10 +24,6 @@ final class Login {
   Login(Dispatcher dispatcher, Settings settings) {
     this.dispatcher = dispatcher;
     this.settings = settings;
-  }
-
-  static boolean isRefusal(String error) {
-    return REFUSALS.stream().anyMatch(error::contains);
   }
 
   boolean hasUser() {
@@ -49,8 +40,7 @@ final class Login {
   }
 
   Metadata newMetadata() {
-    var metadata = new Metadata();
-    metadata.put(DETAILS, "true");
+    Metadata metadata = Rpc.newMetadata();
     if (!token.isEmpty()) {
       metadata.put(TOKEN, token);
     }
@@ -58,8 +48,8 @@ final class Login {
   }
 
   /** Returns whether a new login can cure the error. If so, the refused token is given up. */
-  boolean noteRefusal(String error, int refusedGeneration) {
-    if (!hasUser() || !isRefusal(error)) {
+  boolean noteRefusal(Failure failure, int refusedGeneration) {
+    if (!hasUser() || failure.retry() != Retry.AFTER_LOGIN) {
       return false;
     }
     isValid &= refusedGeneration != generation;
@@ -67,9 +57,9 @@ final class Login {
   }
 
   /** Logs in again in the background. If that fails, only the next call tries again. */
-  void renewIfRefused(String error, int refusedGeneration) {
-    if (isValid && noteRefusal(error, refusedGeneration) && !isValid) {
-      await(failure -> {});
+  void renewIfRefused(Failure failure, int refusedGeneration) {
+    if (isValid && noteRefusal(failure, refusedGeneration) && !isValid) {
+      await(error -> {});
     }
   }
 
@@ -89,7 +79,7 @@ final class Login {
   }
 
   private void onReply(AuthenticateResponse reply, KeelException error) {
-    if (error == null || error.getMessage().contains("authentication is not enabled")) {
+    if (error == null || error.reason().equals("AuthNotEnabled")) {
       token = error == null ? reply.getToken() : "";
       isValid = true;
       generation++;

@@ -2,6 +2,7 @@ package keel.client.internal;
 
 import io.grpc.Status;
 import java.util.concurrent.ThreadLocalRandom;
+import keel.client.internal.api.ErrorDetails.Retry;
 
 /** One endpoint of the cluster, and what the client has learned about it. */
 final class Member {
@@ -35,7 +36,10 @@ final class Member {
   long firstProbeUs;
   long busyUntilUs;
   // The error of the last request, or null if the member has answered it.
-  Status failure;
+  Failure failure;
+  // Its last refusal as part of a fenced cluster, and the time of that. An answer resets them.
+  Failure fence;
+  long fencedUs;
 
   private int failures;
 
@@ -52,16 +56,20 @@ final class Member {
   }
 
   boolean isUp(long nowUs) {
-    return !isSilent && downUntilUs <= nowUs;
+    return !isSilent && fence == null && downUntilUs <= nowUs;
+  }
+
+  boolean isUnreachable() {
+    return failure != null && !failure.isFromMember();
   }
 
   boolean refusesTls() {
-    return failure != null && Errors.explainTls(failure) != null;
+    return failure != null && Errors.explainTls(failure.status()) != null;
   }
 
   /** Returns whether the last request got an error, rather than no reply. */
   boolean refusesCalls() {
-    return failure != null && failure.getCode() != Status.Code.DEADLINE_EXCEEDED;
+    return failure != null && failure.status().getCode() != Status.Code.DEADLINE_EXCEEDED;
   }
 
   /** Restarts the delay of the probe, unless this data was sent after it. */
@@ -71,29 +79,42 @@ final class Member {
     }
   }
 
-  /** Records the end of a request. A member that cannot be reached is avoided for a while. */
-  void noteResult(Status status) {
-    connection.isHostUnknown = Errors.isUnknownHost(status);
-    watchConnection.isHostUnknown = connection.isHostUnknown;
-    probeConnection.isHostUnknown = connection.isHostUnknown;
-    if (status.isOk() || Outcome.of(status, true).isRefusal()) {
-      hasAnswered = true;
-      failure = null;
-      failures = 0;
-      downUntilUs = 0;
+  void noteAnswer() {
+    setHostUnknown(false);
+    hasAnswered = true;
+    failure = null;
+    failures = 0;
+    downUntilUs = 0;
+    fence = null;
+    fencedUs = 0;
+  }
+
+  /** Records a failed request. A member that cannot be reached is avoided for a while. */
+  void noteFailure(Failure result) {
+    if (result.isRefusal()) {
+      noteAnswer();
       return;
     }
-    failure = status;
+    setHostUnknown(Errors.isUnknownHost(result.status()));
+    failure = result;
     long nowUs = Time.nowUs();
-    if (Errors.isFromMember(status)) {
+    if (result.isFromMember()) {
       hasAnswered = true;
-      isLearner |= Errors.textOf(status).equals(Outcome.LEARNER);
-      isVerified &= !Errors.textOf(status).equals(Outcome.OTHER_CLUSTER);
+      isLearner |= result.retry() == Retry.AT_VOTER;
+      isVerified &= result.retry() != Retry.AT_OTHER_ADDRESS;
+      fence = result.retry() == Retry.AT_OTHER_CLUSTER ? result : null;
+      fencedUs = fence == null ? 0 : nowUs;
     } else if (downUntilUs <= nowUs) {
       // A broken connection fails many requests at once, which count as one failure.
       long waitUs = Math.min(DOWN_US_MAX, DOWN_US_MIN << Math.min(failures++, 6));
       downUntilUs = nowUs + ThreadLocalRandom.current().nextLong(waitUs * 3 / 4, waitUs);
     }
+  }
+
+  private void setHostUnknown(boolean isUnknown) {
+    connection.isHostUnknown = isUnknown;
+    watchConnection.isHostUnknown = isUnknown;
+    probeConnection.isHostUnknown = isUnknown;
   }
 
   @Override

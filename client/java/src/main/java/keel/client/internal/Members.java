@@ -60,11 +60,13 @@ final class Members {
       return member;
     }
     // A silent member would hold the request, so even the one that has just failed is better.
+    // Fenced members come after those, and in turn, because a fence can be undone.
     long nowUs = Time.nowUs();
     return all.stream()
         .filter(Member::isCandidate)
         .min(
             Comparator.<Member, Boolean>comparing(other -> other.isLearner)
+                .thenComparingLong(other -> other.fencedUs)
                 .thenComparing(other -> other.isSilent)
                 .thenComparing(other -> other == failed)
                 .thenComparingLong(other -> Math.max(nowUs, other.downUntilUs)))
@@ -109,18 +111,41 @@ final class Members {
     return all.stream().filter(Member::isCandidate).allMatch(test);
   }
 
-  /** Returns the error for a request that gives up, with the last failure of each endpoint. */
-  KeelException toError(String summary, long startedUs) {
+  /** Returns an error if all configured endpoints have refused as fenced since then, or null. */
+  KeelException checkFenced(long sinceUs) {
+    for (Member member : all) {
+      if (member.isSeed && (member.fence == null || member.fencedUs < sinceUs)) {
+        return null;
+      }
+    }
+    return Errors.toException(all.get(0).fence, all.get(0));
+  }
+
+  /**
+   * Returns the error for a request that gives up, with the last failure of each endpoint. It has
+   * the kind of the request's last refusal, which may be null.
+   */
+  KeelException toError(String summary, long startedUs, Failure refusal) {
     String text =
         all.stream()
             .filter(Member::isCandidate)
             .map(member -> member + ": " + describe(member, startedUs))
             .collect(Collectors.joining("; ", summary + ": ", ""));
-    boolean isTls =
-        all.stream().anyMatch(Member::refusesTls)
-            && allCandidates(
-                member -> member.failure != null && !Errors.isFromMember(member.failure));
-    return isTls ? new KeelException.Tls(text) : new KeelException.Unavailable(text);
+    if (refusal != null) {
+      return Errors.toException(refusal.details(), text);
+    }
+    // A fence or a certificate is to blame only if the client has found no member that could serve.
+    if (allCandidates(member -> member.fence != null || member.isUnreachable())) {
+      for (Member member : all) {
+        if (member.fence != null && member.isCandidate()) {
+          return Errors.toException(member.fence.details(), text);
+        }
+      }
+      if (all.stream().anyMatch(Member::refusesTls)) {
+        return new KeelException.Tls(text);
+      }
+    }
+    return new KeelException.Unavailable(text);
   }
 
   /** Begins to close all channels, and returns them. */
@@ -137,7 +162,7 @@ final class Members {
       return "it answers but has no leader";
     }
     if (member.failure != null) {
-      return Errors.explain(member.failure, member.endpoint);
+      return Errors.explain(member.failure, member);
     }
     return member.hasAnswered && !member.isSilent ? "it is reachable" : "it does not reply";
   }

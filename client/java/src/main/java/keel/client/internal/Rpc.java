@@ -4,6 +4,7 @@ import com.google.protobuf.InvalidProtocolBufferException;
 import com.google.protobuf.Parser;
 import io.grpc.Drainable;
 import io.grpc.KnownLength;
+import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -37,6 +38,11 @@ public enum Rpc {
   OPEN_SESSION("keel.api.Session/Open"),
   CLOSE_SESSION("keel.api.Session/Close");
 
+  private static final Metadata.Key<String> DETAILS =
+      Metadata.Key.of("keel-details", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> AVOID_FENCED =
+      Metadata.Key.of("keel-avoid-fenced", Metadata.ASCII_STRING_MARSHALLER);
+
   final MethodDescriptor<byte[], byte[]> method;
 
   /** Returns a name such as etcdserverpb.KV/Put. */
@@ -54,6 +60,17 @@ public enum Rpc {
                     ? MethodDescriptor.MethodType.BIDI_STREAMING
                     : MethodDescriptor.MethodType.UNARY)
             .build();
+  }
+
+  /**
+   * Returns the metadata of every call. With it, errors have details, and a fenced member refuses
+   * even the calls of discovery, so that the client never follows its leader.
+   */
+  static Metadata newMetadata() {
+    var metadata = new Metadata();
+    metadata.put(DETAILS, "true");
+    metadata.put(AVOID_FENCED, "true");
+    return metadata;
   }
 
   /** Decodes a reply. Any thread may call it. */

@@ -94,6 +94,11 @@ final class Session {
     }
   }
 
+  /** Lets the writes that wait for a session report why the cluster has not opened one. */
+  void noteFailureToOpen(Failure failure) {
+    waiting.forEach(call -> call.patience.noteFailure(failure));
+  }
+
   /** Notes that the cluster no longer has the session of this ticket. */
   void onGone(Ticket ticket) {
     if (ticket.window == window) {

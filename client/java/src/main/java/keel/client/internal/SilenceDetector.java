@@ -2,6 +2,7 @@ package keel.client.internal;
 
 import java.util.HashMap;
 import java.util.Map;
+import keel.client.internal.api.ErrorDetails.Retry;
 import keel.client.internal.etcdserverpb.MemberListRequest;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -123,7 +124,7 @@ final class SilenceDetector {
   // All of them become suspects, because a partition may have taken several members.
   private void probeAllVoters(long nowUs) {
     for (Member member : members.all()) {
-      if (member.isCandidate() && !member.isLearner && !member.isSilent) {
+      if (member.isCandidate() && !member.isLearner && !member.isSilent && member.fence == null) {
         probe(member, nowUs);
         Probing probing = probingOf(member);
         if (probing.suspectedUs == 0) {
@@ -158,25 +159,28 @@ final class SilenceDetector {
     Member member = exchange.member;
     Probing probing = probingOf(member);
     probing.isRunning = false;
-    String error = Errors.textOf(exchange.status);
-    boolean isLearner = error.equals(Outcome.LEARNER);
-    if (exchange.status.isOk()) {
+    Failure failure = exchange.failure;
+    // Learners and fenced members answer by themselves, which says nothing about a majority.
+    boolean isOutsider =
+        failure != null
+            && (failure.retry() == Retry.AT_VOTER || failure.retry() == Retry.AT_OTHER_CLUSTER);
+    if (failure == null) {
       hedging.onReply(Request.Kind.READ, probing.probedUs, nowUs);
-    } else if (!exchange.outcome().isRefusal() && !isLearner) {
+    } else if (!failure.isRefusal() && !isOutsider) {
       if (++probing.failures == 1 && probing.suspectedUs != 0) {
         probe(member, nowUs);
       }
       return;
     } else {
       // A client that only watches makes no call that would renew its token.
-      dispatcher.login.renewIfRefused(error, login);
+      dispatcher.login.renewIfRefused(failure, login);
     }
     probing.failures = 0;
     probing.suspectedUs = 0;
     if (nowUs <= probing.probedUs + hedging.probeDelayUs(nowUs) + 2 * member.roundTripUs) {
       setSilent(member, false);
     }
-    if (member.isSilent || isLearner) {
+    if (member.isSilent || isOutsider) {
       return;
     }
     for (Probing other : probings.values()) {

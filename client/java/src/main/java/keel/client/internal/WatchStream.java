@@ -28,7 +28,6 @@ public final class WatchStream implements Dispatcher.Task {
           .toByteArray();
   // Without progress, the revision of an idle watch would fall behind the compactions.
   private static final long PROGRESS_INTERVAL_US = 10_000_000;
-  private static final int REFUSALS_MAX = 5;
   // A message may have been ahead of a probe if it arrives within this time after it.
   private static final long BACKLOG_US = 2_000_000;
 
@@ -39,13 +38,15 @@ public final class WatchStream implements Dispatcher.Task {
   private final Dispatcher.Patience patience;
   private Stream stream;
   private Member failedAt;
+  // When a member last served the watch, or else when it began.
+  private long servedUs = Time.nowUs();
   private long nextRevision;
   private long deliveredRevision;
   private boolean isEstablished;
   private boolean isPaused;
   private boolean hasEnded;
   private int failures;
-  private int refusals;
+  private int stubbornFailures;
   private int moves;
 
   /** Receives the results of a watch. It is called on the loop, and must not block. */
@@ -137,6 +138,11 @@ public final class WatchStream implements Dispatcher.Task {
     if (hasEnded) {
       return;
     }
+    KeelException fenced = dispatcher.members.checkFenced(servedUs);
+    if (fenced != null) {
+      fail(fenced);
+      return;
+    }
     if (dispatcher.login.isNeeded()) {
       dispatcher.login.await(this::onLogin);
       return;
@@ -153,7 +159,7 @@ public final class WatchStream implements Dispatcher.Task {
     if (error == null) {
       open();
     } else if (error instanceof KeelException.Denied
-        ? Dispatcher.isUncheckedLogin(error)
+        ? Errors.isUncheckedLogin(error)
         : isEstablished) {
       reopen();
     } else {
@@ -176,18 +182,10 @@ public final class WatchStream implements Dispatcher.Task {
     failures++;
   }
 
-  private void onRefusal(String reason) {
-    if (++refusals < REFUSALS_MAX) {
-      reopen();
-    } else {
-      fail(new KeelException("the members keep ending the watch: " + reason));
-    }
-  }
-
   private void advance(long revision) {
     nextRevision = Math.max(nextRevision, revision + 1);
     failures = 0;
-    refusals = 0;
+    stubbornFailures = 0;
     moves = 0;
   }
 
@@ -227,6 +225,9 @@ public final class WatchStream implements Dispatcher.Task {
 
     void check(long nowUs) {
       dispatcher.silence.noteWatch(member);
+      if (isCreated) {
+        servedUs = nowUs;
+      }
       if (member.isSilent
           && nowUs >= staysUntilUs
           && dispatcher.members.pickUsable(false, other -> false) != null) {
@@ -245,11 +246,11 @@ public final class WatchStream implements Dispatcher.Task {
         return;
       }
       if (Discovery.isForeign(message, clusterId)) {
-        onClose(Errors.FOREIGN_ANSWER, new Metadata());
+        onFailure(Failure.FOREIGN_ANSWER);
         return;
       }
       isReading = false;
-      member.noteResult(Status.OK);
+      member.noteAnswer();
       member.noteData(Time.nowUs() - BACKLOG_US);
       try {
         onReply(Rpc.parse(WatchResponse.parser(), message));
@@ -266,16 +267,23 @@ public final class WatchStream implements Dispatcher.Task {
       if (stream != this) {
         return;
       }
-      member.noteResult(status);
-      dispatcher.noteFailure(member, status);
-      String reason = Errors.textOf(status);
-      Outcome outcome = Outcome.of(status, true);
-      if (status.isOk() || !outcome.isRefusal() || dispatcher.login.noteRefusal(reason, login)) {
+      if (status.isOk()) {
         reopen();
-      } else if (status.getCode() == Status.Code.RESOURCE_EXHAUSTED) {
-        onRefusal(reason);
       } else {
-        fail(Errors.toException(status, Rpc.WATCH, member));
+        onFailure(Failure.of(status, trailers, true));
+      }
+    }
+
+    private void onFailure(Failure failure) {
+      member.noteFailure(failure);
+      dispatcher.noteFailure(member, failure);
+      patience.noteFailure(failure);
+      stubbornFailures = failure.countStubborn(stubbornFailures);
+      if (dispatcher.login.noteRefusal(failure, login)
+          || (!failure.isRefusal() && stubbornFailures < Failure.STUBBORN_MAX)) {
+        reopen();
+      } else {
+        fail(Errors.toException(failure, member));
       }
     }
 
@@ -315,28 +323,16 @@ public final class WatchStream implements Dispatcher.Task {
     }
 
     private void onCanceled(WatchResponse reply) {
-      // The reason may be the text of a gRPC error, with its code in front.
-      String reason = reply.getCancelReason().replaceFirst("^rpc error: code = \\w+ desc = ", "");
       if (reply.getCompactRevision() != 0) {
         fail(
             new KeelException.Compacted(
                 ("the watch needs revision %d, but all below %d are compacted: read the keys again,"
                         + " and watch from the revision after that read")
                     .formatted(nextRevision, reply.getCompactRevision())));
-      } else if (Outcome.isNotDone(reason) || dispatcher.login.noteRefusal(reason, login)) {
-        reopen();
-      } else if (reason.matches("(?s).*(permission denied|auth|user name is empty).*")) {
-        fail(
-            Errors.toException(
-                Status.PERMISSION_DENIED.withDescription(reason), Rpc.WATCH, member));
-      } else if (reply.getCreated()) {
-        String text = "the member has refused the watch: " + reason;
-        fail(
-            reason.contains("range is empty")
-                ? new KeelException.InvalidArgument(text)
-                : new KeelException(text));
       } else {
-        onRefusal(reason);
+        Status status = Status.ABORTED.withDescription(reply.getCancelReason());
+        onFailure(
+            new Failure(status, reply.hasCancelDetails() ? reply.getCancelDetails() : null, true));
       }
     }
   }

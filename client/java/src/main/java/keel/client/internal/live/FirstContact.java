@@ -33,7 +33,7 @@ public final class FirstContact {
       try {
         keel.withTimeout(isLast ? left : ATTEMPT).get(key);
         return;
-      } catch (KeelException.Unavailable e) {
+      } catch (KeelException.Unavailable | KeelException.Fenced e) {
         if (isLast) {
           throw e;
         }

@@ -3,14 +3,11 @@ package keel
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
 )
 
 // The client's own questions to a member have this timeout, unless they are probes.
@@ -66,23 +63,14 @@ var (
 
 // An attempt is the result of sending a request to one member.
 type attempt struct {
-	member  *member
-	token   *string // the token that was sent
-	reply   []byte
-	err     error
-	outcome outcome
-	took    time.Duration
+	outcome
+	member *member
+	token  *string // the token that was sent
+	reply  []byte
+	took   time.Duration
 }
 
-func (a *attempt) String() string { return a.member.String() + ": " + messageOf(a.err) }
-
-func (a *attempt) isFromServer() bool { return strings.HasPrefix(messageOf(a.err), "etcdserver: ") }
-
-// blamesMember reports whether the member seems to be down, or to have lost its leader.
-func (a *attempt) blamesMember() bool {
-	return status.Code(a.err) == codes.Unavailable || a.outcome == unreachable ||
-		messageOf(a.err) == "etcdserver: not leader"
-}
+func (a *attempt) String() string { return a.member.String() + ": " + a.message() }
 
 // send makes one attempt.
 func (c *Client) send(ctx context.Context, to *member, m method, request []byte, t *ticket) *attempt {
@@ -90,7 +78,7 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m != methodLogin && m != methodAuthStatus {
 		a.token = c.login.token.Load()
 	}
-	pairs := t.appendTo(appendToken(make([]string, 0, 14), a.token))
+	pairs := t.appendTo(appendMetadata(make([]string, 0, 16), a.token))
 	expected := anyCluster
 	// Discovery must learn the id of whichever cluster answers.
 	if m != methodAuthStatus && m != methodStatus && m != methodMembers {
@@ -112,12 +100,12 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 		conn = to.probeConn
 	}
 	sentAt := time.Now()
-	a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
+	err := conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
 	now := time.Now()
-	if c.isForeign(ctx, a, expected) {
-		a.err = errForeignAnswer
+	if err == nil && !expected.allows(clusterOf(a.reply)) {
+		err = errForeignAnswer
 	}
-	a.outcome, a.took = outcomeOf(a.err, server.Addr != nil), now.Sub(sentAt)
+	a.outcome, a.took = outcomeOf(err, server.Addr != nil), now.Sub(sentAt)
 	if a.err == nil {
 		c.hedging.onReply(m, sentAt, now)
 		if queuedBytes > 0 {
@@ -148,7 +136,7 @@ func (c *Client) ask(to *member, m method, request, reply message) *attempt {
 	// A client that only watches makes no call that would renew its token. If this login fails,
 	// only the next call tries again. An unverified address may lead to another cluster, which would
 	// refuse every token.
-	if a.outcome == tokenRefused && c.pool.isVerified(to) && c.login.expire(a.token) {
+	if a.retry == retryAfterLogin && c.pool.isVerified(to) && c.login.expire(a.token) {
 		c.tasks.start(func() { _ = c.login.await(c.tasks.ctx) })
 	}
 	return a
@@ -159,7 +147,7 @@ func (c *Client) onFailure(a *attempt) {
 	if !a.blamesMember() {
 		return
 	}
-	if a.isFromServer() && a.outcome != unreachable {
+	if a.refusal != nil && a.retry == retryAtOtherMember {
 		c.silence.suspect(a.member, time.Now())
 	}
 	c.discovery.refresh()

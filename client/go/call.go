@@ -3,16 +3,11 @@ package keel
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 )
 
-const (
-	// A client that has never worked tries to connect for this long.
-	firstContactTimeout = time.Second
-	// A call ends after so many internal errors, refused tokens or expired sessions in a row.
-	setbacksMax = 3
-)
+// A client that has never worked tries to connect for this long.
+const firstContactTimeout = time.Second
 
 // A call sends one request until it has a reply that counts. One goroutine at a time uses it.
 type call struct {
@@ -20,14 +15,12 @@ type call struct {
 	method  method
 	request []byte
 	ticket  ticket
-	beganAt time.Time
 	// isInDoubt is set once an attempt of a write may have been executed.
 	isInDoubt bool
 	isHedged  bool
 	moves     int // how often the call has left a silent member
 
-	lastFailure                *attempt
-	setbacks                   int
+	failures                   failures
 	immediateRetries, backoffs int
 }
 
@@ -75,21 +68,21 @@ func (c *Client) callEncoded(ctx context.Context, m method, request []byte) ([]b
 		sending, cancel = c.withTimeout(context.WithoutCancel(ctx))
 		defer cancel()
 	}
-	k := &call{client: c, method: m, request: request, beganAt: time.Now()}
+	k := &call{client: c, method: m, request: request, failures: failures{client: c, beganAt: time.Now()}}
 	defer k.ticket.release()
 	for {
 		if err := k.prepare(ctx); err != nil {
 			return nil, k.fail(err)
 		}
-		a := k.race(sending, c.pool.pick(k.failedAt()))
+		a := k.race(sending, c.pool.pick(k.failures.memberToAvoid()))
 		if k.isInDoubt || sending.Err() != nil {
 			ctx = sending
 		}
 		switch {
 		case a.err == nil:
 			return a.reply, nil
-		case a.outcome == final:
-			return nil, refusalError(a.err)
+		case a.isVerdict():
+			return nil, a.explain()
 		}
 		if err := k.recover(ctx, a); err != nil {
 			return nil, k.fail(err)
@@ -118,71 +111,48 @@ func (k *call) prepare(ctx context.Context) error {
 		k.ticket, err = c.sessions.take(ctx, c.openSession)
 	}
 	if err != nil && err == ctx.Err() {
-		return k.timeoutError(err)
+		return k.failures.timeoutError(err)
 	}
 	return err
-}
-
-func (k *call) failedAt() *member {
-	if k.lastFailure == nil || k.lastFailure.outcome == sessionFull {
-		return nil
-	}
-	return k.lastFailure.member
 }
 
 // recover prepares a failed call for its next attempt, or returns the error that ends it.
 func (k *call) recover(ctx context.Context, a *attempt) error {
 	c := k.client
-	if a.outcome == refused || a.outcome == replyLost {
-		return refusalError(a.err)
-	}
-	if ctx.Err() != nil || c.tasks.isClosed() {
+	// The next call of prepare reports why the client has ended the attempt.
+	if a.refusal == nil && (ctx.Err() != nil || c.tasks.isClosed()) {
 		return nil
 	}
-	k.lastFailure = a
-	if a.outcome == tokenRefused || a.outcome == sessionGone || (a.outcome == unknown && isInternal(a.err)) {
-		if k.setbacks++; k.setbacks == setbacksMax {
-			return refusalError(a.err)
-		}
-	} else {
-		k.setbacks = 0
+	if err := k.failures.add(a); err != nil {
+		return err
 	}
-	switch a.outcome {
-	case tokenRefused:
-		if c.config.User == "" {
-			return refusalError(a.err)
-		}
-		c.login.expire(a.token)
-		k.lastFailure = nil
-		return nil
-	case sessionFull:
-		if k.ticket.isValid() {
-			k.ticket.awaitOldest(ctx)
-			return nil
-		}
-	case sessionGone:
+	switch {
+	case a.retry == retryAfterLogin:
+	case a.retry == retryAfterEarlierWrites && k.ticket.isValid():
+		k.ticket.awaitOldest(ctx)
+	case a.retry == retryInNewSession:
 		c.sessions.forget(&k.ticket)
 		// The reply of an earlier attempt was lost with the session.
 		if k.isInDoubt {
 			return errors.New(a.String())
 		}
-		k.lastFailure = nil
-		return nil
+	default:
+		return k.pause(ctx, a)
 	}
-	return k.pause(ctx, a)
+	return nil
 }
 
-// pause tries each member at once after a broken connection, and otherwise waits.
+// pause waits if the member has asked for that, or if the call has tried each member.
 func (k *call) pause(ctx context.Context, a *attempt) error {
 	c := k.client
-	if k.immediateRetries++; a.outcome != notDone && k.immediateRetries < len(c.pool.all()) {
+	if k.immediateRetries++; a.retry != retryLater && k.immediateRetries < len(c.pool.all()) {
 		return nil
 	}
 	pause := backoffAfter(k.backoffs)
 	k.immediateRetries = 0
 	k.backoffs++
 	if hasWorked, err := c.pool.connectError(); !hasWorked && err != nil {
-		left := firstContactTimeout - time.Since(k.beganAt)
+		left := firstContactTimeout - time.Since(k.failures.beganAt)
 		if left <= 0 {
 			return err
 		}
@@ -192,18 +162,7 @@ func (k *call) pause(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-func (k *call) timeoutError(cause error) error {
-	if cause == context.Canceled {
-		return errorf(ErrUnavailable, "%w", cause)
-	}
-	if _, err := k.client.pool.connectError(); err != nil {
-		return fmt.Errorf("%w: %w", err, cause)
-	}
-	return errorf(ErrUnavailable, "%w: no reply within %v from %s",
-		cause, time.Since(k.beganAt).Round(time.Millisecond), k.client.pool.describe(k.lastFailure, k.beganAt))
-}
-
-// fail returns the error of a call that has no reply from the cluster.
+// fail returns the error of a call that has neither a reply nor a verdict from the cluster.
 func (k *call) fail(err error) error {
 	if !k.isInDoubt {
 		return err

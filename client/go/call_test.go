@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/anypb"
 
 	"keel/client/internal/testserver"
 )
@@ -43,7 +44,9 @@ type fakeMember struct {
 	// successor is the member that has taken over the address.
 	successor atomic.Pointer[fakeMember]
 	// A member that needs a login refuses every token, and counts those that it gets.
-	needsLogin             bool
+	needsLogin bool
+	// refuses fails every call, if it is set.
+	refuses                error
 	tokens, identityChecks atomic.Int64
 
 	mu       sync.Mutex
@@ -70,6 +73,9 @@ func (f *fakeMember) seenTickets() string {
 func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 	if successor := f.successor.Load(); successor != nil {
 		return successor.serve(nil, stream)
+	}
+	if f.refuses != nil {
+		return f.refuses
 	}
 	var request []byte
 	if err := stream.RecvMsg(&request); err != nil {
@@ -133,19 +139,35 @@ func failWith(errs ...error) func(context.Context) error {
 	return func(context.Context) error { return <-next }
 }
 
+// refusal returns a member's error. All have the same code and message, since neither may matter.
+func refusal(kind, retry, effect int64, reason string) error {
+	return withDetails(codes.FailedPrecondition, fields{}.withInt(fieldErrorDetailsKind, kind).
+		withInt(fieldErrorDetailsRetry, retry).withInt(fieldErrorDetailsEffect, effect).
+		withText(fieldErrorDetailsReason, reason).withText(fieldErrorDetailsExplanation, "more words"))
+}
+
+func withDetails(code codes.Code, details fields) error {
+	sent := status.New(code, "some words").Proto()
+	sent.Details = []*anypb.Any{{TypeUrl: "type.googleapis.com/keel.api.ErrorDetails", Value: details}}
+	return status.ErrorProto(sent)
+}
+
 var (
-	errTimedOut    = status.Error(codes.Unavailable, "etcdserver: request timed out")
-	errNoLeader    = status.Error(codes.Unavailable, "etcdserver: no leader")
-	errNoSession   = status.Error(codes.FailedPrecondition, "etcdserver: session not found")
-	errShared      = status.Error(codes.FailedPrecondition, "etcdserver: another call has used this sequence number")
-	errOvertaken   = status.Error(codes.FailedPrecondition, "etcdserver: the answer was acknowledged and is gone")
-	errFull        = status.Error(codes.ResourceExhausted, "etcdserver: too many unacknowledged answers in the session")
-	errReplyLost   = status.Error(codes.FailedPrecondition, "etcdserver: carried out before; the answer is not kept")
-	errDenied      = status.Error(codes.PermissionDenied, "etcdserver: permission denied")
-	errOldToken    = status.Error(codes.Unauthenticated, "etcdserver: invalid auth token")
-	errNoSuchLease = status.Error(codes.NotFound, "etcdserver: requested lease not found")
-	errGuessing    = status.Error(codes.ResourceExhausted, "etcdserver: too many wrong passwords: try again in a second")
-	errInternal    = status.Error(codes.Internal, "a bug")
+	errTimedOut    = refusal(kindUnavailable, retryAtOtherMember, effectMaybe, "Timeout")
+	errNoLeader    = refusal(kindUnavailable, retryAtOtherMember, effectNotByThisAttempt, "NoLeader")
+	errNoSession   = refusal(kindUnavailable, retryInNewSession, effectNotByThisAttempt, "SessionUnknown")
+	errShared      = refusal(kindUnavailable, retryInNewSession, effectNotByThisAttempt, "SessionShared")
+	errOvertaken   = refusal(kindUnavailable, retryInNewSession, effectNotByThisAttempt, "SessionAcknowledged")
+	errFull        = refusal(kindUnavailable, retryAfterEarlierWrites, effectNotByThisAttempt, "SessionFull")
+	errReplyLost   = refusal(kindOther, retryNever, effectDone, "SessionAnswerDropped")
+	errDenied      = refusal(kindPermissionDenied, retryNever, effectNotByThisAttempt, "PermissionDenied")
+	errOldToken    = refusal(kindPermissionDenied, retryAfterLogin, effectNotByThisAttempt, "InvalidAuthToken")
+	errNoSuchLease = refusal(kindLeaseNotFound, retryNever, effectNone, "LeaseNotFound")
+	errGuessing    = refusal(kindPermissionDenied, retryNever, effectNotByThisAttempt, "TooManyLogins")
+	errLowDisk     = refusal(kindNoSpace, retryLater, effectNotByThisAttempt, "ShortOfSpace")
+	errFence       = refusal(kindFenced, retryAtOtherCluster, effectNotByThisAttempt, "Fenced")
+	errInternal    = withDetails(codes.Internal, fields{}.withInt(fieldErrorDetailsRetry, retryAtOtherMember))
+	errOfProxy     = status.Error(codes.PermissionDenied, "etcdserver: permission denied")
 )
 
 var failingWrites = map[string]struct {
@@ -165,6 +187,13 @@ var failingWrites = map[string]struct {
 	"old token, in doubt":       {[]error{errTimedOut, errOldToken}, ErrOutcomeUnknown, "1/1 1/1"},
 	"stored error":              {[]error{errTimedOut, errNoSuchLease}, ErrLeaseNotFound, "1/1 1/1"},
 	"internal errors":           {[]error{errInternal, errInternal, errInternal}, ErrOutcomeUnknown, "1/1 1/1 1/1"},
+	"no details":                {[]error{errOfProxy, errOfProxy, errOfProxy}, ErrOutcomeUnknown, "1/1 1/1 1/1"},
+	"no details, then stored":   {[]error{errOfProxy, errNoSuchLease}, ErrLeaseNotFound, "1/1 1/1"},
+	"low disk":                  {[]error{errLowDisk}, nil, "1/1 1/1"},
+	"fenced":                    {[]error{errFence}, ErrFenced, "1/1"},
+	"fenced, in doubt":          {[]error{errTimedOut, errFence}, ErrOutcomeUnknown, "1/1 1/1"},
+	"unknown kind and retry":    {[]error{refusal(99, 99, effectNotByThisAttempt, "")}, ErrOther, "1/1"},
+	"unknown effect":            {[]error{refusal(kindNoSpace, retryNever, 99, "")}, ErrOutcomeUnknown, "1/1"},
 }
 
 func TestAWriteIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
@@ -189,22 +218,26 @@ func TestClonesOfASessionDrawDifferentNonces(t *testing.T) {
 	equal(t, original == clone, false)
 }
 
+func dialWith(t *testing.T, member *fakeMember, option grpc.DialOption) pb.KVClient {
+	conn, err := grpc.NewClient(member.address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
+	succeeds(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return pb.NewKVClient(conn)
+}
+
 func TestTheDialOptionFollowsTheSameRules(t *testing.T) {
 	option := SafeRetries()
 	for name, c := range failingWrites {
 		t.Run(name, func(t *testing.T) {
 			member := (&fakeMember{put: failWith(c.errs...)}).start(t)
-			conn, err := grpc.NewClient(member.address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
-			succeeds(t, err)
-			defer conn.Close()
-			_, err = pb.NewKVClient(conn).Put(background, &pb.PutRequest{Key: []byte("key")})
+			_, err := dialWith(t, member, option).Put(background, &pb.PutRequest{Key: []byte("key")})
 			if c.want == nil || c.want == ErrOutcomeUnknown {
 				failsWith(t, err, c.want)
 				// clientv3 repeats a call after some statuses.
 				_, hasStatus := status.FromError(err)
 				equal(t, hasStatus, err == nil)
 			} else {
-				failsWith(t, err, c.errs[len(c.errs)-1])
+				failsWith(t, err, status.Error(codes.FailedPrecondition, "some words"))
 			}
 			equal(t, member.seenTickets(), c.tickets)
 		})
@@ -222,7 +255,7 @@ func TestACancelledWriteIsInDoubtOnlyIfItWasSent(t *testing.T) {
 	}
 }
 
-func TestAProxyWithoutARouteIsNotTakenForEtcd(t *testing.T) {
+func TestAWebServerIsNoMember(t *testing.T) {
 	proxy := httptest.NewUnstartedServer(http.NotFoundHandler())
 	proxy.EnableHTTP2 = true
 	proxy.StartTLS()
@@ -231,7 +264,10 @@ func TestAProxyWithoutARouteIsNotTakenForEtcd(t *testing.T) {
 	succeeds(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw}), 0o600))
 	client := newClient(t, Config{Endpoints: []string{proxy.URL}, CAFile: caFile})
 	_, err := client.Put(background, "key", "")
-	failsWith(t, err, ErrUnavailable)
+	failsWith(t, err, ErrUnsupported)
+	member := (&fakeMember{put: failWith(errNoLeader, errNoLeader, errNoLeader, errNoLeader)}).start(t)
+	client = newClient(t, Config{Endpoints: []string{proxy.URL, "http://" + member.address}, CAFile: caFile})
+	succeeds(t, errorOf(client.Put(background, "key", "")))
 }
 
 func awaitLeader(t *testing.T, client *Client, leader *fakeMember) {
@@ -308,7 +344,7 @@ func TestAnUnverifiedAddressCannotCauseALogin(t *testing.T) {
 	succeeds(t, err)
 	defer listed.close()
 	waitFor(t, "the stranger refuses the token", func() bool {
-		return client.ask(listed, methodPut, &pb.PutRequest{}, &pb.PutResponse{}).outcome == tokenRefused
+		return client.ask(listed, methodPut, &pb.PutRequest{}, &pb.PutResponse{}).retry == retryAfterLogin
 	})
 	equal(t, client.login.token.Load(), &token)
 }
@@ -362,7 +398,7 @@ func TestAWaiterForALockOutlastsTooManyWrongPasswords(t *testing.T) {
 }
 
 func TestAnObserverOutlastsTooManyWrongPasswords(t *testing.T) {
-	wrong := status.Error(codes.InvalidArgument, "etcdserver: authentication failed, invalid user ID or password")
+	wrong := refusal(kindPermissionDenied, retryNever, effectNotByThisAttempt, "AuthFailed")
 	member := (&fakeMember{login: failWith(errGuessing, errGuessing, wrong, wrong)}).start(t)
 	for _, err := range newClient(t, Config{Endpoints: []string{member.address}, User: "ann"}).Observe(background, "office") {
 		if !errors.Is(err, ErrPermissionDenied) || isUncheckedLogin(err) {

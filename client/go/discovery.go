@@ -109,11 +109,11 @@ func (d *discovery) askStatus(m *member) {
 	}
 	var status pb.StatusResponse
 	a := d.client.ask(m, methodStatus, &pb.StatusRequest{}, &status)
-	if a.outcome == unreachable {
+	if a.isUnsent || a.retry == retryAtOtherCluster {
 		return
 	}
 	// The address may have passed to another cluster, which refuses every token.
-	if a.outcome == tokenRefused && !m.isSeed && !d.identifyWithoutToken(m) {
+	if (a.retry == retryAfterLogin || a.isFromStranger()) && !m.isSeed && !d.identifyWithoutToken(m) {
 		return
 	}
 	if a.err == nil {

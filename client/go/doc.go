@@ -1,7 +1,7 @@
 // Package keel is the Go client of Keel, a replicated key-value store with etcd's API.
 //
 // A [Client] finds all members from any one of them, sends its calls to the leader, leaves a member
-// that falls silent, and repeats calls that fail. The cluster executes a repeated write only once.
+// that falls silent or is fenced, and repeats calls that fail. A repeated write takes effect only once.
 // Keel's page docs/reference/clients.md describes this behaviour, which is the same in every language.
 //
 // The package [keel/client/liveconfig] keeps a struct current from the keys under a prefix, and
@@ -34,6 +34,9 @@
 // Test errors with [errors.Is]. After [ErrOutcomeUnknown], a write may or may not have taken
 // effect. After any other error, it has not. If the context has ended the call, the error also
 // matches [context.Canceled] or [context.DeadlineExceeded].
+//
+// If a member has refused the call, [errors.As] finds a [*ServerError] with the details, such as the
+// violated unique index. Never decide by the text of an error, because it may change.
 //
 // # With etcd
 //

@@ -1,12 +1,9 @@
 package keel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"strings"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // These are the kinds of error. Each error of this package matches one of them with [errors.Is].
@@ -39,14 +36,76 @@ var (
 	ErrClaimLost = errors.New("keel: claim lost")
 	// ErrLeaseNotFound means that a lease has ended, and with it any lock or leadership.
 	ErrLeaseNotFound = errors.New("keel: lease not found")
-	// ErrUnsupported means that the server is not Keel, or that a proxy does not forward the call.
+	// ErrNoSpace means that the cluster has reached its quota, or that a disk is nearly full.
+	ErrNoSpace = errors.New("keel: no space")
+	// ErrReadOnly means that an operator has made the cluster read-only, or that it is a standby.
+	ErrReadOnly = errors.New("keel: read only")
+	// ErrFenced means that another cluster has taken over, and that no endpoint leads to that one.
+	ErrFenced = errors.New("keel: fenced")
+	// ErrUnsupported means that the server is not Keel, that its cluster version is too old for the
+	// call, or that a proxy does not forward it.
 	ErrUnsupported = errors.New("keel: unsupported")
 	// ErrConflict means that other clients kept changing what a transaction read, or kept a lock,
 	// until the time was over.
 	ErrConflict = errors.New("keel: conflict")
 	// ErrClosed means that the client, watcher or transaction has ended.
 	ErrClosed = errors.New("keel: closed")
+	// ErrOther means that a member has refused the call with an error that has none of these kinds.
+	ErrOther = errors.New("keel: other")
 )
+
+// serverKinds has the kinds that a member may send. The client finds the others by itself.
+var serverKinds = map[int64]error{
+	kindUnavailable:      ErrUnavailable,
+	kindInvalidArgument:  ErrInvalidArgument,
+	kindPermissionDenied: ErrPermissionDenied,
+	kindNotFound:         ErrNotFound,
+	kindAlreadyExists:    ErrAlreadyExists,
+	kindNotAsExpected:    ErrNotAsExpected,
+	kindOutOfRange:       ErrOutOfRange,
+	kindCompacted:        ErrCompacted,
+	kindLeaseNotFound:    ErrLeaseNotFound,
+	kindClaimLost:        ErrClaimLost,
+	kindConflict:         ErrConflict,
+	kindNoSpace:          ErrNoSpace,
+	kindReadOnly:         ErrReadOnly,
+	kindFenced:           ErrFenced,
+	kindUnsupported:      ErrUnsupported,
+}
+
+// A ServerError has the details of a refusal that a member has sent. Get it with [errors.As].
+type ServerError struct {
+	// Reason names the exact error, such as "NotUnique"; the lists in Keel's folder api/errors have
+	// all names. It is empty for errors that no program needs to tell from others of their kind.
+	Reason string
+	// Key is the key, row or table that the error is about, if any. It is cut to 256 bytes.
+	Key string
+	// Index has the fields of the violated unique index, separated by commas.
+	Index string
+
+	kind    error
+	message string
+}
+
+func (e *ServerError) Error() string { return e.message }
+
+func newServerError(message string, details fields) *ServerError {
+	if explanation := details.nested(fieldErrorDetailsExplanation); len(explanation) > 0 {
+		message += ": " + string(explanation)
+	}
+	return &ServerError{
+		Reason:  string(details.nested(fieldErrorDetailsReason)),
+		Key:     string(details.nested(fieldErrorDetailsKey)),
+		Index:   string(details.nested(fieldErrorDetailsIndex)),
+		kind:    cmp.Or(serverKinds[details.int(fieldErrorDetailsKind)], ErrOther),
+		message: message,
+	}
+}
+
+func hasReason(err error, reason string) bool {
+	var refusal *ServerError
+	return errors.As(err, &refusal) && refusal.Reason == reason
+}
 
 var errClientClosed = errorf(ErrClosed, "the client was closed")
 
@@ -61,62 +120,4 @@ func kindOf(err error) error {
 		return kindOf(joined.Unwrap()[0])
 	}
 	return err
-}
-
-// refusals has parts of the servers' messages, with their kind of error and advice.
-var refusals = []struct {
-	words  string
-	kind   error
-	advice string
-}{
-	// These come first, because their details may contain the words of others.
-	{"etcdserver: no such table or queue", ErrNotFound, ""},
-	{"etcdserver: the row does not exist", ErrNotFound, ""},
-	{"etcdserver: the row does not have the expected value", ErrNotAsExpected, ""},
-	{"etcdserver: the claim of the task has ended", ErrClaimLost, ""},
-	{"has been compacted", ErrCompacted, "read a newer revision"},
-	{"requested lease not found", ErrLeaseNotFound, "it has expired or was revoked"},
-	{"authentication failed", ErrPermissionDenied, "check the user and the password"},
-	{tooManyLogins, ErrPermissionDenied, "check the password, also in other programs at this address"},
-	{"user name is empty", ErrPermissionDenied, "the cluster needs a login with a user and a password"},
-	{"invalid auth token", ErrPermissionDenied, ""},
-	{"permission denied", ErrPermissionDenied, ""},
-	{"future revision", ErrInvalidArgument, ""},
-	{"too large lease TTL", ErrInvalidArgument, ""},
-	{"at most 2,000 reads and writes", ErrInvalidArgument, "split the transaction"},
-	{"too many operations", ErrInvalidArgument, "split the transaction, or raise the server's --max-txn-ops (128 by default)"},
-	{"request is too large", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},
-	{"larger than max", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},
-}
-
-// refusalError turns the error with which a server has refused a request into an error of this
-// package.
-func refusalError(err error) error {
-	refusal := status.Convert(err)
-	// Some messages end with a quoted key, which may contain any words.
-	words, _, _ := strings.Cut(refusal.Message(), `"`)
-	for _, known := range refusals {
-		if !strings.Contains(words, known.words) {
-			continue
-		}
-		if known.advice == "" {
-			return errorf(known.kind, "%s", refusal.Message())
-		}
-		return errorf(known.kind, "%s: %s", refusal.Message(), known.advice)
-	}
-	kind := ErrUnavailable
-	switch refusal.Code() {
-	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound:
-		kind = ErrInvalidArgument
-	case codes.PermissionDenied, codes.Unauthenticated:
-		kind = ErrPermissionDenied
-	case codes.OutOfRange:
-		kind = ErrOutOfRange
-	case codes.AlreadyExists:
-		kind = ErrAlreadyExists
-	case codes.Unimplemented:
-		return errorf(ErrUnsupported, "the server is not Keel: if it is etcd, use etcd's own client; "+
-			"if it is a proxy, let it forward the services keel.api.* (%s)", refusal.Message())
-	}
-	return errorf(kind, "%s", refusal.Message())
 }

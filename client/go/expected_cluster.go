@@ -1,9 +1,7 @@
 package keel
 
 import (
-	"context"
 	"strconv"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -30,32 +28,7 @@ func (e expectedCluster) allows(id uint64) bool {
 	return e == anyCluster || id == 0 || id == uint64(e)
 }
 
-// clusterOf reads the id without decoding the reply. It is field 1 of the header.
+// clusterOf reads the id without decoding the reply.
 func clusterOf(reply fields) uint64 {
 	return uint64(reply.nested(fieldTxnResponseHeader).int(fieldResponseHeaderClusterId))
-}
-
-// isForeign reports whether the answer to an attempt must not count, because it may come from
-// another cluster.
-func (c *Client) isForeign(ctx context.Context, a *attempt, expected expectedCluster) bool {
-	if expected == anyCluster {
-		return false
-	}
-	if a.err == nil {
-		return !expected.allows(clusterOf(a.reply))
-	}
-	if !needsConfirmation(a.err) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	list := c.send(ctx, a.member, methodMembers, nil, &ticket{})
-	return list.err != nil || !expected.allows(clusterOf(list.reply))
-}
-
-// An error has no header. These errors are rare, and would mislead if another cluster sent them.
-func needsConfirmation(err error) bool {
-	return status.Code(err) == codes.Unimplemented ||
-		strings.HasPrefix(messageOf(err), "etcdserver: mvcc: required revision") ||
-		strings.HasPrefix(messageOf(err), "etcdserver: requested lease not found")
 }

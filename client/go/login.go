@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
-
-// A member refuses a login with these words without checking its password.
-const tooManyLogins = "too many wrong passwords"
 
 // A login keeps the token of a client's user.
 type login struct {
@@ -33,7 +29,7 @@ func (l *login) await(ctx context.Context) error {
 		config := &l.client.config
 		var reply pb.AuthenticateResponse
 		err := l.client.call(ctx, methodLogin, &pb.AuthenticateRequest{Name: config.User, Password: config.Password}, &reply)
-		if err != nil && !strings.Contains(err.Error(), "authentication is not enabled") {
+		if err != nil && !hasReason(err, "AuthNotEnabled") {
 			return fmt.Errorf("%w (logging in as %q)", err, config.User)
 		}
 		l.token.Store(&reply.Token)
@@ -45,21 +41,21 @@ func (l *login) await(ctx context.Context) error {
 
 // maySucceedLater reports whether a login has failed before a member has checked its password.
 func maySucceedLater(err error) bool {
-	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTLS) || isUncheckedLogin(err)
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrTLS) ||
+		isUncheckedLogin(err)
 }
 
-func isUncheckedLogin(err error) bool {
-	return err != nil && strings.Contains(err.Error(), tooManyLogins)
-}
+// isUncheckedLogin reports whether a member has refused a login without checking its password.
+func isUncheckedLogin(err error) bool { return hasReason(err, "TooManyLogins") }
 
 // expire notes that a member has refused a token, and reports whether that was still in use.
 func (l *login) expire(token *string) bool {
 	return token != nil && l.token.CompareAndSwap(token, nil)
 }
 
-// appendToken adds the metadata of a token to a list, and asks that a denial name the user and the key.
-func appendToken(pairs []string, token *string) []string {
-	pairs = append(pairs, "keel-details", "true")
+// appendMetadata adds the metadata that every call has to a list.
+func appendMetadata(pairs []string, token *string) []string {
+	pairs = append(pairs, "keel-details", "true", "keel-avoid-fenced", "true")
 	if token == nil || *token == "" {
 		return pairs
 	}

@@ -29,6 +29,9 @@ type member struct {
 	isSeed    bool // The application has named this address.
 	// uploadBytes is the size of the uploads in flight.
 	uploadBytes atomic.Int64
+	// handshakeFailure is the error of the last connection that the address has accepted, if that
+	// failed before any data. gRPC passes on only the text of such an error.
+	handshakeFailure atomic.Pointer[error]
 
 	// The mutex of the pool guards the other fields.
 
@@ -41,8 +44,11 @@ type member struct {
 	downUntil  time.Time
 	// connectFailure says why the last request could not be sent.
 	connectFailure error
-	roundTrip      time.Duration // the shortest one so far
-	leaderlessAt   time.Time     // the time of its last status, if it had no leader
+	// fence is set if the last attempt has found the member's cluster fenced, at fencedAt.
+	fence        *ServerError
+	fencedAt     time.Time
+	roundTrip    time.Duration // the shortest one so far
+	leaderlessAt time.Time     // the time of its last status, if it had no leader
 	// The first unanswered probe was sent at probedAt, and its delay counts from busyUntil.
 	probedAt, busyUntil time.Time
 }
@@ -58,7 +64,7 @@ func (m *member) close() {
 func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
 
 func (m *member) isUp() bool {
-	return !m.isSilent && (m.failures == 0 || time.Now().After(m.downUntil))
+	return !m.isSilent && m.fence == nil && (m.failures == 0 || time.Now().After(m.downUntil))
 }
 
 // noteData restarts the delay of the member's probe if data of this age may have been ahead of it.
@@ -148,7 +154,7 @@ func (p *pool) pickAny(failedAt *member) *member {
 	defer p.mu.Unlock()
 	// A silent member would hold the call, so even the one that has just failed is better.
 	rank := func(m *member) int {
-		return slices.Index([]bool{!m.isVerified, m.isLearner, m.isSilent, m == failedAt, !m.isUp(), true}, true)
+		return slices.Index([]bool{!m.isVerified, m.fence != nil, m.isLearner, m.isSilent, m == failedAt, !m.isUp(), true}, true)
 	}
 	var best []*member
 	for _, m := range p.members {
@@ -157,6 +163,9 @@ func (p *pool) pickAny(failedAt *member) *member {
 		} else if rank(m) == rank(best[0]) {
 			best = append(best, m)
 		}
+	}
+	if best[0].fence != nil {
+		return slices.MinFunc(best, func(a, b *member) int { return a.fencedAt.Compare(b.fencedAt) })
 	}
 	p.turn++
 	return best[p.turn%len(best)]
@@ -183,19 +192,24 @@ func (p *pool) onEnd(a *attempt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := a.member
-	m.connectFailure = nil
-	if a.outcome != unreachable && a.outcome != unknown {
+	m.connectFailure, m.fence = nil, nil
+	if a.err == nil || a.refusal != nil {
 		p.hasWorked, m.failures = true, 0
 	}
 	if a.err == nil {
 		m.noteData(a.took)
 		return
 	}
-	if a.outcome == unreachable {
+	switch {
+	case a.isUnsent:
 		m.connectFailure = a.err
+	case a.retry == retryAtVoter:
+		m.isLearner = true
+	case a.retry == retryAtOtherAddress:
+		m.isVerified = false
+	case a.retry == retryAtOtherCluster:
+		m.fence, m.fencedAt = a.refusal, time.Now()
 	}
-	m.isLearner = m.isLearner || messageOf(a.err) == learnerRefusal
-	m.isVerified = m.isVerified && messageOf(a.err) != otherCluster
 	if !a.blamesMember() {
 		return
 	}
@@ -203,11 +217,27 @@ func (p *pool) onEnd(a *attempt) {
 		p.lastFailure = a
 	}
 	p.forgetLeader(m)
-	if !a.isFromServer() {
+	if a.refusal == nil {
 		downTime := min(downTimeMax, downTimeMin<<min(m.failures, 16))
 		m.failures++
 		m.downUntil = time.Now().Add(downTime - rand.N(downTime/4))
 	}
+}
+
+// findFence returns the refusal of a seed that was found fenced since the given time, if there is
+// one, and reports whether all seeds were.
+func (p *pool) findFence(since time.Time) (fence *ServerError, isEverywhere bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isEverywhere = true
+	for _, m := range p.members {
+		if m.isSeed && m.fence != nil && !m.fencedAt.Before(since) {
+			fence = m.fence
+		} else if m.isSeed {
+			isEverywhere = false
+		}
+	}
+	return fence, isEverywhere
 }
 
 func (p *pool) onStreamMessage(m *member) {
@@ -263,11 +293,11 @@ func (p *pool) connectError() (hasWorked bool, err error) {
 		if m.connectFailure == nil {
 			return p.hasWorked, nil
 		}
-		kindHere, explanation := explainConnectFailure(m.connectFailure)
+		kindHere, explanation := m.diagnose()
 		if kindHere == ErrTLS {
 			kind = ErrTLS
 		}
-		explanations = append(explanations, m.String()+": "+explanation)
+		explanations = append(explanations, m.String()+": "+explanation+": "+messageOf(m.connectFailure))
 	}
 	return p.hasWorked, errorf(kind, "%s", strings.Join(explanations, "; "))
 }

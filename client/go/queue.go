@@ -29,7 +29,7 @@ func (c *Client) queuePrefix(name string) string {
 
 // explainDenial adds to an error which permission the user lacks.
 func (c *Client) explainDenial(name string, err error) error {
-	if err == nil || !strings.Contains(err.Error(), "etcdserver: permission denied") {
+	if !hasReason(err, "PermissionDenied") {
 		return err
 	}
 	return fmt.Errorf("%w: this lock or election has its keys under %q: "+

@@ -55,7 +55,7 @@ func (r *race) note(a *attempt) {
 	if a.err == nil {
 		return
 	}
-	r.isInDoubt = r.isInDoubt || (r.method.writes && a.outcome.mayHaveExecuted())
+	r.isInDoubt = r.isInDoubt || (r.method.writes && a.mayHaveExecuted())
 	if r.ctx.Err() == nil {
 		r.client.onFailure(a)
 	}
@@ -103,12 +103,12 @@ func (r *race) onEnd(a *attempt) *attempt {
 	delete(r.running, a.member)
 	r.note(a)
 	switch {
-	case a.err == nil:
+	case a.err == nil, a.isVerdict():
 		return a
 	case wasReplaced:
-	case a.outcome == final, a.outcome == refused && !r.ticket.isValid():
+	case a.retry == retryNever && !r.ticket.isValid():
 		return a
-	case a.outcome == refused, a.outcome == sessionGone, a.outcome == replyLost:
+	case a.retry == retryNever, a.retry == retryInNewSession:
 		if r.deferred == nil {
 			r.deferred = a
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +33,7 @@ const attemptTimeout = 2 * time.Second
 // that of a read, ends after two seconds, and the next one gets twice as long.
 //
 // If a write fails although it may have taken effect, the error matches [ErrOutcomeUnknown]; other
-// errors stay as they are. With etcd, writes are left alone.
+// errors stay as they are, also that of a fenced cluster. With etcd, writes are left alone.
 func SafeRetries() grpc.DialOption {
 	return grpc.WithChainUnaryInterceptor((&retrier{}).intercept)
 }
@@ -120,59 +119,78 @@ func (k *interceptedCall) run(ctx context.Context) error {
 				return statusOf(err)
 			}
 		}
-		outcome, err := k.send(ctx)
-		if outcome == final {
-			return err
+		o := k.send(ctx)
+		if o.err == nil || o.isVerdict() {
+			return o.withoutDetails()
 		}
-		k.isInDoubt = k.isInDoubt || (k.sessions != nil && outcome.mayHaveExecuted())
-		if outcome == sessionFull && k.ticket.isValid() {
+		k.isInDoubt = k.isInDoubt || (k.sessions != nil && o.mayHaveExecuted())
+		if o.retry == retryAfterEarlierWrites && k.ticket.isValid() {
 			if k.ticket.awaitOldest(ctx); ctx.Err() == nil {
 				continue
 			}
 		}
-		if outcome == sessionGone && k.sessions != nil {
+		if o.retry == retryInNewSession && k.sessions != nil {
 			k.sessions.forget(&k.ticket)
 		}
-		if outcome == sessionGone || isInternal(err) {
-			setbacks++
+		if setbacks++; !o.isSetback() {
+			setbacks = 0
 		}
-		if setbacks == setbacksMax || !k.mayRetry(ctx, outcome, err) || !pauseAfter(ctx, failures) {
-			return k.fail(ctx, err)
+		if setbacks == setbacksMax || !k.mayRetry(ctx, o) || !pauseAfter(ctx, failures) {
+			return k.fail(ctx, o.withoutDetails())
 		}
 	}
 }
 
-func (k *interceptedCall) send(ctx context.Context) (outcome, error) {
+func (k *interceptedCall) send(ctx context.Context) outcome {
 	// The time keeps doubling, so that a request that needs minutes still succeeds, as it did before.
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout<<min(k.timeouts, 16))
 	defer cancel()
-	if pairs := k.ticket.appendTo(nil); pairs != nil {
-		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
-	}
+	ctx = metadata.AppendToOutgoingContext(ctx, k.ticket.appendTo([]string{"keel-details", "true"})...)
 	var server peer.Peer
 	err := k.invoke(ctx, k.path, k.request, k.reply, k.conn, append(slices.Clip(k.options), grpc.Peer(&server))...)
-	if status.Code(err) == codes.DeadlineExceeded {
+	if hasCode(err, codes.DeadlineExceeded) {
 		k.timeouts++
 	}
-	// gRPC reports a reply above the client's limit like a refusal of the server.
-	if status.Code(err) == codes.ResourceExhausted && strings.HasPrefix(messageOf(err), "grpc: received message") {
-		return replyLost, err
-	}
-	return outcomeOf(err, server.Addr != nil), err
+	return outcomeOf(err, server.Addr != nil && !(hasCode(err, codes.ResourceExhausted) && k.exceedsSendLimit()))
 }
 
-func (k *interceptedCall) mayRetry(ctx context.Context, o outcome, err error) bool {
-	switch o {
-	case sessionGone:
-		return !k.isInDoubt
-	case notDone:
-		// With WithRequireLeader, the application asks to hear that there is no leader.
-		sent, _ := metadata.FromOutgoingContext(ctx)
-		return k.isInDoubt || len(sent.Get("hasleader")) == 0 || messageOf(err) != "etcdserver: no leader"
-	case unreachable:
-		return slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Unimplemented}, status.Code(err))
+// exceedsSendLimit reports whether gRPC refuses to send the request. It does so only after it has
+// opened a stream, and with the same code as for a reply that is too large.
+func (k *interceptedCall) exceedsSendLimit() bool {
+	request, isKnown := k.request.(message)
+	for _, option := range slices.Backward(k.options) {
+		if limit, isLimit := option.(grpc.MaxSendMsgSizeCallOption); isLimit && isKnown {
+			encoded, _ := marshal(request)
+			return len(encoded) > limit.MaxSendMsgSize
+		}
 	}
-	return o == unknown && k.conn.GetState() != connectivity.Shutdown
+	return false
+}
+
+// withoutDetails returns the error as etcd would send it, because clientv3 compares whole statuses.
+func (o outcome) withoutDetails() error {
+	if o.refusal == nil {
+		return o.err
+	}
+	return status.Error(status.Code(o.err), messageOf(o.err))
+}
+
+func (k *interceptedCall) mayRetry(ctx context.Context, o outcome) bool {
+	switch {
+	case o.retry == retryNever, o.retry == retryAfterLogin, o.retry == retryAtOtherCluster:
+		return false
+	case o.retry == retryInNewSession:
+		return !k.isInDoubt
+	case o.isUnsent:
+		return hasCode(o.err, codes.Unavailable, codes.DeadlineExceeded)
+	}
+	// With WithRequireLeader, the application asks to hear that there is no leader. etcd says so
+	// without details.
+	lacksLeader := o.refusal == nil && hasCode(o.err, codes.Unavailable) || o.refusal != nil && o.refusal.Reason == "NoLeader"
+	if sent, _ := metadata.FromOutgoingContext(ctx); lacksLeader && len(sent.Get("hasleader")) > 0 && !k.isInDoubt {
+		return false
+	}
+	return k.conn.GetState() != connectivity.Shutdown
 }
 
 // fail must hide the status of a write that may have been executed. After some errors, such as an
@@ -193,14 +211,26 @@ func (k *interceptedCall) openSession(ctx context.Context) (fields, error) {
 	// Any message type will do that leaves the session among its unknown fields.
 	var reply pb.CompactionResponse
 	open := &interceptedCall{
-		conn: k.conn, invoke: k.invoke, options: k.options,
+		conn: k.conn, invoke: k.invokeOpen, options: k.options,
 		path: methodOpenSession.path, request: &pb.StatusRequest{}, reply: &reply,
 	}
 	err := open.run(ctx)
-	if status.Code(err) == codes.Unimplemented {
+	if hasCode(err, codes.Unimplemented) {
 		k.sessions.isEtcd.Store(true)
 	}
 	return extensionsOf(&reply), err
+}
+
+// invokeOpen keeps a proxy without a route from being taken for etcd. gRPC reports its 404 with the
+// same code, but without metadata.
+func (k *interceptedCall) invokeOpen(ctx context.Context, path string, request, reply any, conn *grpc.ClientConn,
+	options ...grpc.CallOption) error {
+	var header, trailer metadata.MD
+	err := k.invoke(ctx, path, request, reply, conn, append(options, grpc.Header(&header), grpc.Trailer(&trailer))...)
+	if hasCode(err, codes.Unimplemented) && len(header)+len(trailer) == 0 {
+		return status.Error(codes.Unavailable, messageOf(err))
+	}
+	return err
 }
 
 // statusOf returns the error of a context as gRPC does, and leaves other errors alone.

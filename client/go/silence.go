@@ -143,7 +143,7 @@ func (s *silenceDetector) probe(m *member) *probe {
 	c.tasks.start(func() {
 		a := c.ask(m, methodProbe, &pb.MemberListRequest{Linearizable: true}, &pb.MemberListResponse{})
 		// A refusal, such as that of an old token, shows at least that the member is running.
-		p.isAnswered = a.outcome == final || a.outcome == refused || a.outcome == tokenRefused
+		p.isAnswered = a.err == nil || a.retry == retryNever || a.retry == retryAfterLogin
 		if p.isAnswered && a.took <= c.hedging.probeDelay()+2*s.roundTrip(m) && c.pool.setSilent(m, false) {
 			c.discovery.refresh()
 		}

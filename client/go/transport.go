@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -43,7 +42,7 @@ func (d *dialer) newMember(at endpoint) (*member, error) {
 	m := &member{endpoint: at}
 	for _, conn := range []**grpc.ClientConn{&m.conn, &m.watchConn, &m.probeConn} {
 		var err error
-		if *conn, err = d.dial(at); err != nil {
+		if *conn, err = d.dial(m); err != nil {
 			m.close()
 			return nil, err
 		}
@@ -52,15 +51,16 @@ func (d *dialer) newMember(at endpoint) (*member, error) {
 }
 
 // dial returns a channel to one member, which connects when it is used.
-func (d *dialer) dial(to endpoint) (*grpc.ClientConn, error) {
-	var security credentials.TransportCredentials = plainText{insecure.NewCredentials()}
+func (d *dialer) dial(to *member) (*grpc.ClientConn, error) {
+	security := insecure.NewCredentials()
 	if to.usesTLS {
-		security = rotatingTLS{credentials.NewTLS(nil), d}
+		security = credentials.NewTLS(nil)
 	}
 	// With this scheme, each connection looks the host up anew.
 	target := url.URL{Scheme: "passthrough", Path: "/" + to.address}
 	return grpc.NewClient(target.String(),
-		grpc.WithTransportCredentials(security),
+		grpc.WithContextDialer(to.connect),
+		grpc.WithTransportCredentials(handshaker{security, d, to}),
 		grpc.WithUserAgent("keel-go/"+Version),
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(),
@@ -102,55 +102,42 @@ func (d *dialer) readTLSFiles() error {
 	return nil
 }
 
-// rotatingTLS reads the TLS files before each handshake.
-type rotatingTLS struct {
+func (m *member) connect(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		m.handshakeFailure.Store(nil)
+	}
+	return conn, err
+}
+
+// A handshaker reads the TLS files before each handshake, and notes why a handshake has failed.
+type handshaker struct {
 	credentials.TransportCredentials
 	dialer *dialer
+	member *member
 }
 
-func (r rotatingTLS) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	// While the files are being replaced, they may not fit together. Then the old ones stay in use.
-	_ = r.dialer.readTLSFiles()
-	secured, info, err := credentials.NewTLS(r.dialer.newest.Load()).ClientHandshake(ctx, authority, conn)
+func (h handshaker) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	security := h.TransportCredentials
+	if h.member.usesTLS {
+		// While the files are being replaced, they may not fit together. Then the old ones stay in use.
+		_ = h.dialer.readTLSFiles()
+		security = credentials.NewTLS(h.dialer.newest.Load())
+	}
+	conn, info, err := security.ClientHandshake(ctx, authority, conn)
 	if err != nil {
+		h.member.handshakeFailure.Store(&err)
 		return nil, nil, err
 	}
-	return alertingConn{secured}, info, nil
+	return &memberConn{Conn: conn, member: h.member}, info, nil
 }
 
-func (r rotatingTLS) Clone() credentials.TransportCredentials { return r }
+func (h handshaker) Clone() credentials.TransportCredentials { return h }
 
-// An alertingConn reports why the member has closed it. With TLS 1.3, a member refuses a
-// certificate after the client has finished the handshake, so a write may fail before a read does.
-type alertingConn struct{ net.Conn }
-
-func (c alertingConn) Write(data []byte) (int, error) {
-	written, err := c.Conn.Write(data)
-	if err == nil {
-		return written, nil
-	}
-	// The connection is broken, so gRPC has no use for the byte that this may take.
-	_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-	if _, alert := c.Read(make([]byte, 1)); alert != nil && strings.Contains(alert.Error(), "tls: ") {
-		return written, alert
-	}
-	return written, err
-}
-
-// plainText notices if a member needs TLS. Such a member accepts HTTP/2, only to say so in a GOAWAY
-// frame. gRPC would take that for a working connection, and open the next one without a pause.
-type plainText struct {
-	credentials.TransportCredentials
-}
-
-func (p plainText) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return p.TransportCredentials.ClientHandshake(ctx, authority, &plainConn{Conn: conn})
-}
-
-func (p plainText) Clone() credentials.TransportCredentials { return p }
-
-type plainConn struct {
+// A memberConn notes if the member refuses it after the client has finished its handshake.
+type memberConn struct {
 	net.Conn
+	member  *member
 	hasRead bool
 }
 
@@ -159,38 +146,55 @@ const inadequateSecurity = "\x07\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" 
 
 var errNeedsTLS = errors.New("INADEQUATE_SECURITY")
 
-func (c *plainConn) Read(buffer []byte) (int, error) {
-	count, err := c.Conn.Read(buffer)
-	if !c.hasRead && bytes.Contains(buffer[:count], []byte(inadequateSecurity)) {
-		return 0, errNeedsTLS
+func (c *memberConn) Read(buffer []byte) (int, error) {
+	if c.hasRead {
+		return c.Conn.Read(buffer)
 	}
 	c.hasRead = true
+	count, err := c.Conn.Read(buffer)
+	// A member that needs TLS accepts HTTP/2, only to say so in a GOAWAY frame. gRPC would take that
+	// for a working connection, and open the next one without a pause.
+	if bytes.Contains(buffer[:count], []byte(inadequateSecurity)) {
+		count, err = 0, errNeedsTLS
+	}
+	c.member.handshakeFailure.Store(&err)
 	return count, err
 }
 
-// connectFailures has parts of the errors of connections, with their kind and explanation.
-var connectFailures = []struct {
-	words       string
-	kind        error
-	explanation string
-}{
-	{"does not look like a TLS handshake", ErrTLS, "the member does not speak TLS; use http:// and no certificate"},
-	{errNeedsTLS.Error(), ErrTLS, "the member requires TLS; use https://, and name its CA"},
-	{"x509: ", ErrTLS, "the client does not accept the member's certificate; check the CA file and the host name"},
-	{"tls: certificate required", ErrTLS, "the member requires a client certificate"},
-	{"remote error: tls: ", ErrTLS, "the member refuses the client's certificate or its version of TLS"},
-	{notFoundByProxy, ErrUnavailable, "the endpoint is a web server, or a proxy without a route to a member"},
-	{"server preface", ErrUnavailable, "the endpoint does not answer like a member; check its port, and whether it needs TLS (https://)"},
-	{"handshake failed", ErrUnavailable, "the endpoint does not finish the TLS handshake; check its port, and whether it speaks TLS"},
+// With TLS 1.3, a member refuses a certificate so late that a write may fail before a read does.
+func (c *memberConn) Write(data []byte) (int, error) {
+	written, err := c.Conn.Write(data)
+	if err == nil || !c.member.usesTLS {
+		return written, err
+	}
+	// The connection is broken, so gRPC has no use for the byte that this may take.
+	_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+	if _, alert := c.Conn.Read(make([]byte, 1)); isAlert(alert) {
+		c.member.handshakeFailure.Store(&alert)
+		return written, alert
+	}
+	return written, err
 }
 
-// explainConnectFailure returns the kind and the explanation of an error of a connection.
-func explainConnectFailure(err error) (kind error, explanation string) {
-	message := strings.TrimPrefix(messageOf(err), "connection error: desc = ")
-	for _, known := range connectFailures {
-		if strings.Contains(message, known.words) {
-			return known.kind, known.explanation + ": " + message
-		}
+// isAlert reports whether the other side has sent a TLS alert. Go does not export the alert's type.
+func isAlert(err error) bool {
+	var failure *net.OpError
+	return errors.As(err, &failure) && failure.Op == "remote error"
+}
+
+// diagnose returns the kind and the explanation of the failure to connect to a member.
+func (m *member) diagnose() (kind error, explanation string) {
+	switch failure := m.handshakeFailure.Load(); {
+	case failure == nil || *failure == nil:
+		return ErrUnavailable, "cannot connect to this endpoint"
+	case *failure == errNeedsTLS:
+		return ErrTLS, "the member requires TLS; use https://, and name its CA"
+	case errors.As(*failure, new(tls.RecordHeaderError)):
+		return ErrTLS, "the member does not speak TLS; use http:// and no certificate"
+	case errors.As(*failure, new(*tls.CertificateVerificationError)):
+		return ErrTLS, "the client does not accept the member's certificate; check the CA file and the host name"
+	case isAlert(*failure):
+		return ErrTLS, "the member requires another client certificate, or another version of TLS"
 	}
-	return ErrUnavailable, "cannot connect to this endpoint: " + message
+	return ErrUnavailable, "the endpoint does not answer like a member; check its port, and whether it speaks TLS"
 }

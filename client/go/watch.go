@@ -3,9 +3,7 @@ package keel
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -14,12 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-const (
-	// A watch gives up after the members have refused it this many times in a row.
-	watchRefusalsMax = 5
-	// The stream of an idle watch has no messages, so it counts as working after this time.
-	streamWorksAfter = 2 * time.Second
-)
+// The stream of an idle watch has no messages, so it counts as working after this time.
+const streamWorksAfter = 2 * time.Second
 
 // An Event is one change of a key.
 type Event struct {
@@ -68,9 +62,9 @@ type Watcher struct {
 	// fragments has the events of a revision that is not complete yet.
 	fragments []Event
 
-	lastFailure        *attempt
-	failures, refusals int
-	moves              int // how often the watch has left a silent member since its last progress
+	failures failures
+	retries  int // how many streams have failed in a row
+	moves    int // how often the watch has left a silent member since its last progress
 }
 
 var errWatcherClosed = errorf(ErrClosed, "the watcher was closed")
@@ -84,8 +78,8 @@ func (c *Client) Watch(ctx context.Context, keys Range, options ...WatchOption) 
 	}
 	opening, cancel := c.withTimeout(ctx)
 	defer cancel()
-	beganAt := time.Now()
 	w := &Watcher{client: c, keys: keys, wantsPrevious: settings.wantsPrevious, next: settings.start}
+	w.failures = failures{client: c, beganAt: time.Now()}
 	w.isBrief = settings.isBrief && settings.start != 0
 	if !w.isBrief {
 		// The member of the watch may be behind, so its own revision could bring changes of the past.
@@ -103,7 +97,7 @@ func (c *Client) Watch(ctx context.Context, keys Range, options ...WatchOption) 
 	if err := w.connect(opening); err != nil {
 		w.cancel(err)
 		if opening.Err() != nil {
-			err = (&call{client: c, beganAt: beganAt, lastFailure: w.lastFailure}).timeoutError(opening.Err())
+			err = w.failures.timeoutError(opening.Err())
 		}
 		return nil, err
 	}
@@ -191,8 +185,8 @@ func (w *Watcher) connect(ctx context.Context) error {
 	c := w.client
 	for w.stream == nil {
 		// The first failure may concern only one member, so try another one at once.
-		if w.failures > 1 {
-			c.tasks.sleep(ctx, backoffAfter(w.failures-2))
+		if w.retries > 1 {
+			c.tasks.sleep(ctx, backoffAfter(w.retries-2))
 		}
 		if c.tasks.isClosed() {
 			return errClientClosed
@@ -201,7 +195,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if err := c.login.await(ctx); maySucceedLater(err) {
-			w.failures++
+			w.retries++
 			continue
 		} else if err != nil {
 			return err
@@ -214,12 +208,8 @@ func (w *Watcher) connect(ctx context.Context) error {
 }
 
 func (w *Watcher) open(ctx context.Context) error {
-	var failedAt *member
-	if w.lastFailure != nil {
-		failedAt = w.lastFailure.member
-	}
 	w.fragments = nil
-	w.stream = w.client.newWatchStream(w.ctx, w.client.pool.pickAny(failedAt))
+	w.stream = w.client.newWatchStream(w.ctx, w.client.pool.pickAny(w.failures.memberToAvoid()))
 	w.stream.stay = stayAfter(w.moves)
 	defer context.AfterFunc(ctx, w.stream.cancel)()
 	err := w.stream.start(&pb.WatchCreateRequest{
@@ -232,7 +222,7 @@ func (w *Watcher) open(ctx context.Context) error {
 		ProgressNotify: !w.isBrief,
 	})
 	if err != nil {
-		return w.onFailure(err)
+		return w.onFailure(w.stream.outcomeOf(err))
 	}
 	return w.receive()
 }
@@ -241,10 +231,10 @@ func (w *Watcher) open(ctx context.Context) error {
 func (w *Watcher) receive() error {
 	var response pb.WatchResponse
 	if err := w.stream.grpc.RecvMsg(&response); err != nil {
-		return w.onFailure(err)
+		return w.onFailure(w.stream.outcomeOf(err))
 	}
 	if !w.stream.expected.allows(response.Header.GetClusterId()) {
-		return w.onFailure(errForeignAnswer)
+		return w.onFailure(w.stream.outcomeOf(errForeignAnswer))
 	}
 	w.client.pool.onStreamMessage(w.stream.member)
 	if err := w.home.checkWatch(response.Header); err != nil {
@@ -255,7 +245,7 @@ func (w *Watcher) receive() error {
 		return errorf(ErrCompacted, "the watch has lost the revisions from %d on: everything below %d has been compacted",
 			w.next, response.CompactRevision)
 	case response.Canceled:
-		return w.onFailure(cancellationError(&response))
+		return w.onFailure(outcomeOfCancellation(&response))
 	case response.Created:
 	case len(response.Events) == 0 && len(w.fragments) == 0 && !response.Fragment:
 		w.advance(max(w.next, response.Header.GetRevision()+1))
@@ -288,47 +278,27 @@ func (w *Watcher) onEvents(response *pb.WatchResponse) {
 
 func (w *Watcher) advance(next int64) {
 	w.next = next
-	w.failures, w.refusals, w.moves = 0, 0, 0
+	w.retries, w.failures.setbacks, w.moves = 0, 0, 0
 }
 
-// cancellationError returns the error with which a call would have failed for the same reason.
-func cancellationError(response *pb.WatchResponse) error {
-	reason := response.CancelReason
-	if _, description, hasCode := strings.Cut(reason, "desc = "); hasCode {
-		reason = description
+func outcomeOfCancellation(response *pb.WatchResponse) outcome {
+	err := status.Error(codes.Aborted, response.CancelReason)
+	if extensions := extensionsOf(response); extensions.find(fieldWatchResponseCancelDetails) != nil {
+		return outcomeOfRefusal(err, extensions.nested(fieldWatchResponseCancelDetails))
 	}
-	switch {
-	case strings.Contains(reason, "permission denied"):
-		return status.Error(codes.PermissionDenied, reason)
-	case response.Created:
-		return status.Error(codes.InvalidArgument, reason)
-	}
-	return status.Errorf(codes.Unknown, "%s", reason)
+	return outcomeOf(err, true)
 }
 
 // onFailure gives up the stream. It returns an error if the watch cannot go on with another one.
-func (w *Watcher) onFailure(err error) error {
-	c, stream := w.client, w.stream
+func (w *Watcher) onFailure(failure outcome) error {
+	stream := w.stream
 	w.stream = nil
 	if stream.ctx.Err() != nil {
 		w.moves++
 	}
-	a := stream.end(err)
 	if time.Since(stream.openedAt) > streamWorksAfter {
-		w.failures, w.refusals = 0, 0
+		w.retries, w.failures = 0, failures{client: w.client, beganAt: time.Now()}
 	}
-	w.lastFailure = a
-	w.failures++
-	switch {
-	case a.outcome == tokenRefused && c.config.User != "":
-		c.login.expire(a.token)
-	case a.outcome == final, a.outcome == tokenRefused, a.outcome == refused && status.Code(a.err) != codes.ResourceExhausted:
-		return refusalError(a.err)
-	case a.outcome != refused && !isInternal(a.err):
-		return nil
-	}
-	if w.refusals++; w.refusals == watchRefusalsMax {
-		return fmt.Errorf("%w (the members keep ending the watch)", refusalError(a.err))
-	}
-	return nil
+	w.retries++
+	return w.failures.add(stream.end(failure))
 }

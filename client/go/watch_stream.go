@@ -32,7 +32,7 @@ type watchStream struct {
 func (c *Client) newWatchStream(ctx context.Context, at *member) *watchStream {
 	s := &watchStream{client: c, member: at, token: c.login.token.Load(), expected: c.pool.expectCluster(at), openedAt: time.Now()}
 	// With hasleader, a member without a leader ends the stream, so the watch moves to another one.
-	pairs := s.expected.appendTo(appendToken([]string{"hasleader", "true"}, s.token))
+	pairs := s.expected.appendTo(appendMetadata([]string{"hasleader", "true"}, s.token))
 	s.ctx, s.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, pairs...))
 	return s
 }
@@ -65,13 +65,17 @@ func (s *watchStream) start(request *pb.WatchCreateRequest) error {
 	return nil
 }
 
-// end closes the stream after an error, and returns what that error means.
-func (s *watchStream) end(err error) *attempt {
-	defer s.cancel()
+func (s *watchStream) outcomeOf(err error) outcome {
 	if err == io.EOF {
 		err = status.Error(codes.Unavailable, "the member has ended the watch")
 	}
-	a := &attempt{member: s.member, token: s.token, err: err, outcome: outcomeOf(err, s.grpc != nil)}
+	return outcomeOf(err, s.grpc != nil)
+}
+
+// end closes the stream after a failure, and returns it as an attempt.
+func (s *watchStream) end(failure outcome) *attempt {
+	defer s.cancel()
+	a := &attempt{outcome: failure, member: s.member, token: s.token}
 	if s.ctx.Err() == nil {
 		s.client.pool.onEnd(a)
 		s.client.onFailure(a)

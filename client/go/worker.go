@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"time"
 )
@@ -100,7 +99,7 @@ func (w *worker[T]) settle(loop context.Context, task *Task[T], err error) {
 	if err == nil {
 		return
 	}
-	if errors.Is(err, ErrUnavailable) && strings.Contains(err.Error(), "mvcc: database space exceeded") {
+	if errors.Is(err, ErrNoSpace) {
 		_, failure := w.client.commitOne(ctx, task.opSettle(actionRelease, nil, nil))
 		slog.Warn("keel: a task waits for space", "queue", task.queue, "error", errors.Join(err, failure))
 		w.client.tasks.sleep(loop, time.Second)

@@ -72,6 +72,7 @@ var kinds = []error{
 	keel.ErrOutcomeUnknown, keel.ErrUnavailable, keel.ErrInvalidArgument, keel.ErrPermissionDenied, keel.ErrTLS,
 	keel.ErrNotFound, keel.ErrCompacted, keel.ErrClusterChanged, keel.ErrOutOfRange, keel.ErrAlreadyExists,
 	keel.ErrNotAsExpected, keel.ErrClaimLost, keel.ErrLeaseNotFound, keel.ErrUnsupported, keel.ErrClosed,
+	keel.ErrConflict, keel.ErrNoSpace, keel.ErrReadOnly, keel.ErrFenced,
 }
 
 func kindOf(err error) string {

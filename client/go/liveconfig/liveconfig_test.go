@@ -59,9 +59,11 @@ func TestOnlyAReleaseThatConcernsAnInstanceCausesARead(t *testing.T) {
 // Otherwise an instance would leave its candidate if a second login succeeded.
 func TestARefusedLoginIsNoMissingPermissionForTheRelease(t *testing.T) {
 	var s source
-	denial := func(text string) error { return fmt.Errorf("%w: etcdserver: %s", keel.ErrPermissionDenied, text) }
-	equal(t, s.toleratesDenial(denial("too many wrong passwords: try again in a second")), false)
-	equal(t, s.toleratesDenial(denial("permission denied")), true)
+	denial := func(reason string) error {
+		return fmt.Errorf("%w: %w", keel.ErrPermissionDenied, &keel.ServerError{Reason: reason})
+	}
+	equal(t, s.toleratesDenial(denial("TooManyLogins")), false)
+	equal(t, s.toleratesDenial(denial("PermissionDenied")), true)
 }
 
 func TestWrongArgumentsSayWhatToDo(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	keel "keel/client"
 	"keel/client/internal/follow"
@@ -98,7 +97,8 @@ func (s *source) list(ctx context.Context, prefix string, revision int64) (map[s
 
 // lacksPermission is false for a refused login, which has the same kind of error.
 func lacksPermission(err error) bool {
-	return errors.Is(err, keel.ErrPermissionDenied) && strings.Contains(err.Error(), "etcdserver: permission denied")
+	var refusal *keel.ServerError
+	return errors.As(err, &refusal) && refusal.Reason == "PermissionDenied"
 }
 
 // toleratesDenial reports whether an error about a release is a missing permission, and warns once.

@@ -29,6 +29,12 @@ var errorKinds = map[error]string{
 	keel.ErrUnsupported:      "unsupported",
 	keel.ErrConflict:         "conflict",
 	keel.ErrClosed:           "closed",
+	keel.ErrNotFound:         "not_found",
+	keel.ErrNotAsExpected:    "not_as_expected",
+	keel.ErrClaimLost:        "claim_lost",
+	keel.ErrNoSpace:          "no_space",
+	keel.ErrReadOnly:         "read_only",
+	keel.ErrFenced:           "fenced",
 }
 
 func errorReply(err error) object {
@@ -41,6 +47,9 @@ func errorReply(err error) object {
 			log.Fatalf("the error has two kinds: %v", err)
 		}
 		reply["error"] = name
+	}
+	if refusal := (*keel.ServerError)(nil); errors.As(err, &refusal) {
+		reply["reason"], reply["key"], reply["index"] = refusal.Reason, text(refusal.Key), refusal.Index
 	}
 	return reply
 }

@@ -228,6 +228,7 @@ func TestATransactionMakesOnlyTheCallsThatItNeeds(t *testing.T) {
 
 	// The second run fetches both keys at once.
 	other, runs := newClient(t, Config{}), 0
+	must(other.Put(background, b, 1))
 	calls.Store(0)
 	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
 		tx.Put(t.Name(), must(Get[int](ctx, tx, a))+must(Get[int](ctx, tx, b)))

@@ -19,7 +19,8 @@ ROOT = HERE.parents[1]
 # Keel's PutRequest extends etcd's, so the library also sends it to etcdserverpb.KV/Put.
 USED = {
     "keel.api": """TxnRequest TxnResponse OpenRequest OpenResponse CreateTableRequest
-        DropTableRequest ListTablesRequest TablesResponse AwaitTaskRequest AwaitTaskResponse""",
+        DropTableRequest ListTablesRequest TablesResponse AwaitTaskRequest AwaitTaskResponse
+        ErrorDetails""",
     "etcdserverpb": """WatchRequest WatchResponse LeaseGrantRequest LeaseGrantResponse
         LeaseRevokeRequest LeaseRevokeResponse LeaseKeepAliveRequest LeaseKeepAliveResponse
         AuthenticateRequest AuthenticateResponse MemberListRequest MemberListResponse
@@ -29,6 +30,8 @@ TYPES = {Field.TYPE_BOOL: "bool", Field.TYPE_BYTES: "bytes", Field.TYPE_STRING: 
 NOTICE = "# generate.py has made this file from the .proto files in api/. Do not edit it.\n"
 
 MODULE = """
+import enum
+
 from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.message import Message
 
@@ -47,6 +50,7 @@ def _load(name):
 """
 
 STUB = """
+import enum
 from typing import Any, Sequence, TypeVar
 
 _M = TypeVar("_M")
@@ -115,13 +119,22 @@ def render_stub(file):
     return text
 
 
+def render_enums(message):
+    return "".join(
+        f"\nclass {each.name}(enum.IntEnum):\n"
+        + "".join(f"    {value.name} = {value.number}\n" for value in each.value)
+        for each in message.enum_type
+    )
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="only fail if a file is stale")
     only_checks = parser.parse_args().check
-    file = select(read_messages())
+    messages = read_messages()
+    file, enums = select(messages), render_enums(messages[".keel.api.ErrorDetails"])
     for name, text in ("_proto.py", render_module(file)), ("_proto.pyi", render_stub(file)):
-        path = HERE / "keel" / name
+        path, text = HERE / "keel" / name, text + enums
         if not only_checks:
             path.write_text(text)
         elif path.read_text() != text:

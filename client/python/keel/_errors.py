@@ -1,8 +1,31 @@
 """The exceptions, one class for each kind of failure."""
 
+from __future__ import annotations
+
+import copy
+
 
 class KeelError(Exception):
-    """The base of all errors. Only after an `OutcomeUnknownError` may a write have taken effect."""
+    """The base of all errors. Only after an `OutcomeUnknownError` may a write have taken effect.
+
+    The message is only for people. These attributes are empty unless the cluster has sent them.
+
+    Attributes:
+        reason: The name of the exact error, such as "NotUnique".
+        key: The key, row or table that the error is about, or the first 256 bytes of it.
+        index: The fields of the violated unique index, separated by commas.
+    """
+
+    def __init__(self, *args: object, reason: str = "", key: str = "", index: str = "") -> None:
+        super().__init__(*args)
+        self.reason, self.key, self.index = reason, key, index
+
+
+def reword(error: KeelError, message: str) -> KeelError:
+    """Returns an error with the same class and attributes."""
+    error = copy.copy(error)
+    error.args = (message,)
+    return error
 
 
 class UnavailableError(KeelError):
@@ -57,18 +80,7 @@ class CounterOutOfRangeError(KeelError):
 
 
 class AlreadyExistsError(KeelError):
-    """The key of an insert or a `create_only` put exists, or a unique index has a duplicate.
-
-    Attributes:
-        key: The key that the cluster names. It may shorten one of more than 255 bytes.
-    """
-
-    def __init__(self, key: str, message: str = "") -> None:
-        super().__init__(key, message)
-        self.key = key
-
-    def __str__(self) -> str:
-        return self.args[1] or f"the key {self.key!r} already exists"
+    """The key of an insert or a `create_only` put exists, or a unique index has a duplicate."""
 
 
 class NotFoundError(KeelError):
@@ -85,6 +97,18 @@ class ClaimLostError(KeelError):
 
 class LeaseNotFoundError(KeelError):
     """The lease has expired or was revoked, and with it any lock or leadership."""
+
+
+class NoSpaceError(KeelError):
+    """The store has reached its quota, or a disk is nearly full. Deletions still work."""
+
+
+class ReadOnlyError(KeelError):
+    """An operator has made the cluster read-only, or it is a standby."""
+
+
+class FencedError(KeelError):
+    """Another cluster has taken over from this one. Give the client its endpoints."""
 
 
 class UnsupportedError(KeelError):

@@ -49,7 +49,7 @@ def unwrap(hint: Any) -> tuple[Any, tuple[Any, ...]]:
         return hint, ()
     if hasattr(hint, "__supertype__"):
         return unwrap(hint.__supertype__)
-    if type(hint).__name__ == "TypeAliasType":
+    if hasattr(hint, "__value__") and typing.get_origin(hint) is None:  # a TypeAliasType
         return unwrap(hint.__value__)
     kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
     is_wrapped = arguments and kind in (typing.Annotated, typing.Final)

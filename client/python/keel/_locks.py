@@ -25,12 +25,14 @@ from ._errors import (
     ClosedError,
     ClusterChangedError,
     CompactedError,
+    FencedError,
     KeelError,
     LeaseNotFoundError,
     LoginError,
     PermissionDeniedError,
     UnavailableError,
     WaitTimeoutError,
+    reword,
 )
 from ._keys import Key, Range, decode_key, encode_key, prefix
 from ._lease import AsyncLease, Lease, _Lease, grant
@@ -71,9 +73,10 @@ def _explain_denial(queue: Range) -> Iterator[None]:
     except LoginError:
         raise
     except PermissionDeniedError as error:
-        raise PermissionDeniedError(
+        raise reword(
+            error,
             f"{error}: this lock or election has its keys under {decode_key(queue.begin)!r}: "
-            "grant the user's role readwrite on that prefix or a shorter one"
+            "grant the user's role readwrite on that prefix or a shorter one",
         ) from None
 
 
@@ -297,10 +300,11 @@ class _Observer(Generic[T]):
     async def _next(self) -> Entry[T] | None:
         """Returns the next leader or value, or None when the observer was closed."""
         while not self._is_closed:
+            cluster, began = self._store.engine.cluster, time.monotonic()
             try:
                 reply = await _read_first(self._store, self._queue)
-            except UnavailableError:
-                if self._store.engine.cluster.discovery.is_connected:
+            except (UnavailableError, FencedError):
+                if cluster.discovery.is_connected and not cluster.members.find_fence(began):
                     continue  # Like a watch, an observer outlasts any outage.
                 raise
             except LoginError as error:

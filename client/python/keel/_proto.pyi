@@ -1,5 +1,6 @@
 # generate.py has made this file from the .proto files in api/. Do not edit it.
 
+import enum
 from typing import Any, Sequence, TypeVar
 
 _M = TypeVar("_M")
@@ -150,6 +151,7 @@ class WatchResponse(Message):
     cancel_reason: str
     fragment: bool
     events: Sequence[Event]
+    cancel_details: ErrorDetails
 
 class AddRequest(Message):
     key: bytes
@@ -203,6 +205,15 @@ class EnqueueRequest(Message):
     body: str
     references: Sequence[Reference]
     delay_ms: int
+
+class ErrorDetails(Message):
+    kind: int
+    retry: int
+    effect: int
+    reason: str
+    explanation: str
+    key: bytes
+    index: str
 
 class Index(Message):
     fields: Sequence[str]
@@ -385,3 +396,42 @@ class KeyValue(Message):
     value: bytes
     lease: int
     expires_at_ms: int
+
+class Kind(enum.IntEnum):
+    OTHER = 0
+    UNAVAILABLE = 1
+    INVALID_ARGUMENT = 2
+    PERMISSION_DENIED = 3
+    NOT_FOUND = 4
+    ALREADY_EXISTS = 5
+    NOT_AS_EXPECTED = 6
+    OUT_OF_RANGE = 7
+    COMPACTED = 8
+    LEASE_NOT_FOUND = 9
+    CLAIM_LOST = 10
+    CONFLICT = 11
+    NO_SPACE = 12
+    READ_ONLY = 13
+    FENCED = 14
+    UNSUPPORTED = 15
+    OUTCOME_UNKNOWN = 100
+    TLS = 101
+    CLUSTER_CHANGED = 102
+    CLOSED = 103
+
+class Retry(enum.IntEnum):
+    NEVER = 0
+    LATER = 1
+    AT_OTHER_MEMBER = 2
+    AT_VOTER = 3
+    AT_OTHER_ADDRESS = 4
+    AT_OTHER_CLUSTER = 5
+    AFTER_LOGIN = 6
+    AFTER_EARLIER_WRITES = 7
+    IN_NEW_SESSION = 8
+
+class Effect(enum.IntEnum):
+    MAYBE = 0
+    NOT_BY_THIS_ATTEMPT = 1
+    NONE = 2
+    DONE = 3

@@ -56,7 +56,7 @@ def dump_model(model: Any) -> Any:
         )
     except ValueError as error:
         binary = 'for binary data, set ser_json_bytes and val_json_bytes to "base64" in the model'
-        raise ValueError(f"{error}; {binary if 'utf-8' in str(error) else MODEL_ADVICE}") from error
+        raise ValueError(f"{error}; {MODEL_ADVICE}; {binary}") from error
     return _translate(document, type(model), {}, _to_keel)
 
 

@@ -16,8 +16,8 @@ from ._core.methods import Method, Reply
 from ._core.tls import TlsFiles
 from ._core.waiting import Signal, Waiter
 from ._entries import Entry
-from ._errors import AlreadyExistsError, ClosedError, InvalidArgumentError
-from ._keys import Key, Range, check_integer, decode_key, encode_key, to_bounds
+from ._errors import ClosedError, InvalidArgumentError
+from ._keys import Key, Range, check_integer, encode_key, to_bounds
 from ._operations import (
     Add,
     LeaseOrId,
@@ -123,12 +123,8 @@ class Store:
         if ttl is None and not create_only:
             request = make_put(key, value, ttl, lease)
             return (await self.call(methods.PUT, request, timeout)).header.revision
-        # The refusal of the field create_only would shorten a long key, so this uses a condition.
-        when = [missing(key)] if create_only else []
-        result = await self.txn(Txn(when, [Put(key, value, ttl=ttl, lease=lease)], []), timeout)
-        if not result:
-            raise AlreadyExistsError(decode_key(encode_key(key)))
-        return result.revision
+        put = Put(key, value, ttl=ttl, lease=lease, create_only=create_only)
+        return (await self.txn(Txn([], [put], []), timeout)).revision
 
     async def delete(self, keys: Key | Range, timeout: Duration | None) -> int:
         begin, end = to_bounds(keys)

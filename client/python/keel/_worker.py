@@ -243,8 +243,7 @@ class WorkLoop(Generic[T]):
 
     async def _fail(self, task: Task[T], error: Exception) -> None:
         text = f"{type(error).__name__}: {error}"
-        is_full = isinstance(error, errors.KeelError) and "mvcc: database space exceeded" in text
-        action = RELEASE if is_full else FAIL
+        action = RELEASE if isinstance(error, errors.NoSpaceError) else FAIL
         try:
             await self._store.write(make_settle(task, action, error=text), None)
             if action == FAIL:

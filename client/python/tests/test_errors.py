@@ -2,10 +2,15 @@
 
 import pickle
 from typing import Any, NewType, Optional
+from unittest import mock
 
 import pytest
 
 import keel
+from keel import _proto as pb
+from keel._core.failure import ERROR_BY_KIND, Failure
+from keel._core.methods import OPEN_SESSION
+from keel._core.sender import Sender
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
 
@@ -42,7 +47,39 @@ def test_an_existing_key_is_named_in_the_same_way_by_all_calls(client):
         with pytest.raises(keel.AlreadyExistsError) as caught:
             create()
         error = pickle.loads(pickle.dumps(caught.value))
-        assert (error.key, str(error)) == (key, f"the key {key!r} already exists")
+        assert (error.reason, error.key, error.index) == ("KeyExists", key, "")
+        assert str(error) == str(caught.value) and "the key already exists" in str(error)
+
+
+def test_every_kind_has_a_class_of_its_own():
+    assert len({ERROR_BY_KIND[kind] for kind in pb.Kind}) == len(pb.Kind)
+
+
+def test_details_of_a_later_server_end_a_write_with_an_unknown_outcome():
+    failure = Failure("aborted", "new", pb.ErrorDetails(kind=99, retry=99, effect=99))
+    assert (failure.retry, failure.effect) == (pb.Retry.NEVER, pb.Effect.MAYBE)
+    assert type(failure.to_error()) is keel.KeelError
+
+
+def test_a_call_that_times_out_has_the_kind_of_the_last_refusal(member):
+    details = pb.ErrorDetails(
+        kind=pb.Kind.NO_SPACE, retry=pb.Retry.LATER, effect=pb.Effect.NOT_BY_THIS_ATTEMPT
+    )
+    refusal = Failure("resource_exhausted", "a disk is nearly full", details)
+    send = Sender.send
+
+    def refuse_writes(sender, to, method, *more):
+        if method.writes or method is OPEN_SESSION:
+            return mock.Mock(is_done=True, failure=refusal)
+        return send(sender, to, method, *more)
+
+    with keel.Client(member.endpoint) as old, keel.Client(member.endpoint) as without_session:
+        old.put("a", 1)
+        without_session.get("a")
+        with mock.patch.object(Sender, "send", refuse_writes):
+            for client in old, without_session:
+                with pytest.raises(keel.NoSpaceError, match="nearly full"):
+                    client.put("a", 2, timeout=1)
 
 
 def test_a_request_that_is_too_large_names_the_limit(client):

@@ -13,7 +13,6 @@ import pytest
 
 import keel
 from keel._core import call, transport
-from keel._core.failure import Failure
 from keel._core.leases import LeaseKeeper
 from keel._core.sender import Sender
 from keel._core.session import Session
@@ -100,8 +99,8 @@ def test_a_full_socket_that_takes_no_bytes_lets_the_call_wait():
 def test_a_watch_that_a_busy_member_rejects_is_created_later(client):
     watches = client._store.engine.watches
     receive, rejections = watches._receive, iter(range(6))
-    text = "etcdserver: too many requests"
-    rejection = keel._proto.WatchResponse(created=True, canceled=True, cancel_reason=text)
+    details = keel._proto.ErrorDetails(retry=keel._proto.Retry.LATER)
+    rejection = keel._proto.WatchResponse(created=True, canceled=True, cancel_details=details)
 
     def reject(subscription, member, message):
         is_rejected = next(rejections, None) is not None
@@ -301,7 +300,7 @@ def test_a_login_that_is_refused_unchecked_is_no_outage(keeld):
             def is_refused_unchecked():
                 with pytest.raises(keel.LoginError) as caught:
                     client.get("a")
-                return "too many wrong passwords" in str(caught.value)
+                return caught.value.reason == "TooManyLogins"
 
             wait_for("the member stops checking", is_refused_unchecked, pause_s=0)
 
@@ -309,8 +308,7 @@ def test_a_login_that_is_refused_unchecked_is_no_outage(keeld):
 def test_a_watch_outlasts_too_many_wrong_passwords(client):
     revision = client.put("a", "seen")
     login = client._store.engine.cluster.login
-    text = "etcdserver: too many wrong passwords: try again in a second"
-    refusals = [Failure("RESOURCE_EXHAUSTED", text).to_error() for _ in range(3)]
+    refusals = [keel.LoginError(reason="TooManyLogins") for _ in range(3)]
 
     async def log_in():
         if refusals:
@@ -327,7 +325,7 @@ def test_waiters_and_observers_outlast_too_many_wrong_passwords(client):
     def refuse_each_read_once(method, request, *more):
         if "sort_target" in str(request) and type(request) not in refused:
             refused.add(type(request))
-            raise keel.LoginError("etcdserver: too many wrong passwords: try again in a second")
+            raise keel.LoginError(reason="TooManyLogins")
         return call(method, request, *more)
 
     patch = mock.patch.object(client._store, "call", refuse_each_read_once)

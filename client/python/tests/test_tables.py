@@ -64,7 +64,7 @@ def test_each_refusal_has_its_error(client, orders, in_transact):
     ):
         with pytest.raises(kind) as caught:
             client.transact(call) if in_transact else call(client)
-        assert getattr(caught.value, "key", orders.name).startswith(orders.name)
+        assert kind is not keel.AlreadyExistsError or caught.value.key.startswith(orders.name)
     assert len(client.query(orders)) == 1
 
 

@@ -8,10 +8,11 @@ import time
 from typing import Any
 
 from .. import _proto as pb
-from .._errors import ClosedError, OutcomeUnknownError, UnavailableError
+from .._errors import ClosedError, KeelError, OutcomeUnknownError, UnavailableError
+from .._proto import Effect, Retry
 from .chores import TICK_S, WAIT_S_MAX, Chore, pause
 from .cluster import Cluster
-from .failure import Failure, Outcome
+from .failure import Failure
 from .hedging import stay_s
 from .members import Member
 from .methods import AUTHENTICATE, Method, Reply
@@ -19,8 +20,10 @@ from .session import Session
 from .transport import STALL_S, Exchange, Metadata
 from .waiting import Waiter, backoff_s
 
-# A member that returns internal errors or refuses new tokens this often will go on doing so.
+# After so many internal errors, refusals of a proxy or refused tokens in a row, more would follow.
 _STRIKES_MAX = 3
+# A call that times out after such a refusal has its kind. The others concern the client itself.
+_EXPLAINS_TIMEOUT = Retry.LATER, Retry.AT_OTHER_MEMBER, Retry.AT_OTHER_CLUSTER
 # A call looks this often whether others have finished the login, or made room in the session.
 _LOOK_S = 0.005
 # A member accepts no slower upload.
@@ -37,8 +40,9 @@ class Call:
     _verdict: Failure | None = None  # a refusal that waits for the other attempts
     _failed_at: Member | None = None
     _last_failure = ""
+    _last_refusal: Failure | None = None
     _may_be_executed = _is_hedged = _must_be_oldest = False
-    _moves = _stalls = _retries = _internal_errors = _refused_tokens = 0
+    _moves = _stalls = _retries = _strikes = _refused_tokens = 0
 
     def __init__(
         self, cluster: Cluster, method: Method[Any], request: bytes, timeout_s: float
@@ -176,47 +180,49 @@ class Call:
     def _handle_failure(self, attempt: Exchange, now: float) -> None:
         failure, member = attempt.failure, self._running.pop(attempt)
         assert failure is not None
-        outcome = failure.outcome
         self._failed_at, self._last_failure = member, f"{member.address}: {failure}"
+        self._last_refusal = failure if failure.is_from_member else self._last_refusal
         self._cluster.note_failure(member, failure)
-        self._may_be_executed |= outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
-        self._internal_errors += failure.is_internal
-        self._refused_tokens = self._refused_tokens + 1 if outcome is Outcome.NEEDS_LOGIN else 0
-
-        if outcome is Outcome.NEEDS_LOGIN:
-            can_log_in = self._cluster.login.note_refusal(attempt.metadata)
-            is_lasting = not can_log_in or self._refused_tokens > _STRIKES_MAX
-        elif outcome is Outcome.UNKNOWN:
-            is_lasting = self._internal_errors >= _STRIKES_MAX
-        else:
-            is_lasting = outcome not in (Outcome.NOT_SENT, Outcome.NOT_DONE, Outcome.SESSION_FULL)
-        if is_lasting and attempt not in self._replaced:
-            if outcome is Outcome.REFUSED and not failure.is_refusal_at_entry:
-                raise failure.to_error()  # In a session, this is the reply of the one execution.
+        retry = failure.retry
+        if retry is Retry.NEVER and failure.effect is Effect.NONE:
+            raise failure.to_error()  # This is the recorded result of all attempts.
+        if attempt.is_sent and failure.effect in (Effect.MAYBE, Effect.DONE):
+            self._may_be_executed = True
+        if self._is_lasting(failure, attempt) and attempt not in self._replaced:
             self._verdict = self._verdict or failure
+        self._verdict = self._verdict or self._cluster.members.find_fence(self._began)
 
         if (verdict := self._verdict) is not None:
             if self._running and self._method.writes:
                 return  # Another attempt may still execute the write, or get its full reply.
-            if verdict.outcome is not Outcome.SESSION_GONE:
+            if verdict.retry is not Retry.IN_NEW_SESSION:
                 raise self._explain(verdict.to_error())
             self._cluster.forget_session(self._session)
             if self._may_be_executed and not self._method.is_idempotent:
                 raise self._explain(verdict.to_error())
             self._leave_session()
-            self._verdict, outcome = None, verdict.outcome
+            self._verdict, retry = None, verdict.retry
         if not self._has_active_attempt():
-            self._retry_at = now + self._choose_pause_s(outcome)
+            self._retry_at = now + self._choose_pause_s(retry)
 
-    def _choose_pause_s(self, outcome: Outcome) -> float:
-        if outcome is Outcome.SESSION_FULL:
+    def _is_lasting(self, failure: Failure, attempt: Exchange) -> bool:
+        # Only failures in a row count, so that one wrong endpoint cannot end a call in an election.
+        self._strikes = self._strikes + 1 if failure.may_last else 0
+        self._refused_tokens = self._refused_tokens + 1 if failure.retry is Retry.AFTER_LOGIN else 0
+        if failure.retry is Retry.AFTER_LOGIN:
+            can_log_in = self._cluster.login.note_refusal(attempt.metadata)
+            return not can_log_in or self._refused_tokens > _STRIKES_MAX
+        return failure.retry in (Retry.NEVER, Retry.IN_NEW_SESSION) or self._strikes >= _STRIKES_MAX
+
+    def _choose_pause_s(self, retry: Retry) -> float:
+        if retry is Retry.AFTER_EARLIER_WRITES:
             # A full session accepts only its oldest write, so the pauses of a backoff would add up.
             self._failed_at, self._must_be_oldest = None, True
             return 0
         # Each other member gets an attempt at once, and then the client waits.
         self._retries += 1
         rounds, place = divmod(self._retries, max(1, len(self._cluster.members.voters())))
-        return backoff_s(max(0, rounds - 1)) if place == 0 or outcome is Outcome.NOT_DONE else 0
+        return backoff_s(max(0, rounds - 1)) if place == 0 or retry is Retry.LATER else 0
 
     def _describe_timeout(self) -> Exception:
         cluster = self._cluster
@@ -233,7 +239,10 @@ class Call:
             if member.leaderless_at is not None and member.leaderless_at > self._began
         ):
             message += f"; these members answer but have no leader: {leaderless}"
-        return UnavailableError(message)
+        refusal = self._last_refusal if self._chore is None else cluster.last_refusal
+        if refusal is None or refusal.retry not in _EXPLAINS_TIMEOUT:
+            return UnavailableError(message)
+        return refusal.to_error(message)
 
     def _explain(self, error: Exception) -> Exception:
         """Completes an error that says nothing about the attempts."""
@@ -246,8 +255,11 @@ class Call:
 async def call_in_chore(cluster: Cluster, method: Method[Reply], request: pb.Message) -> Reply:
     """It outlasts any outage, because the calls that wait for the chore have their own timeouts."""
     while True:
+        deadline = time.monotonic() + cluster.timeout_s
         try:
             call = Call(cluster, method, request.SerializeToString(), cluster.timeout_s)
             return method.reply.FromString(await call.run(waiter=None))
-        except UnavailableError:
+        except KeelError:
+            if time.monotonic() < deadline:
+                raise
             await pause((), backoff_s(0))

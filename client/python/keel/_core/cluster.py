@@ -8,10 +8,11 @@ import time
 from typing import Any
 
 from .. import _proto as pb
+from .._proto import Retry
 from .._settings import Settings
 from .chores import Chore, Chores, pause
 from .discovery import Discovery
-from .failure import OTHER_CLUSTER, Failure
+from .failure import Failure
 from .hedging import Hedging
 from .login import Login
 from .members import Member, Members
@@ -42,6 +43,7 @@ class Cluster:
         self.silence = SilenceDetector(self.chores, self.sender, self.hedging, self.discovery)
         self.session: Session | None = None
         self.last_failure = ""
+        self.last_refusal: Failure | None = None  # the last failure that a member has sent
         self._abandoned: set[Exchange] = set()
         self.wants_term = False
         self.closed_at = -math.inf  # the calls that have begun before this time must end
@@ -121,23 +123,25 @@ class Cluster:
         if attempt.queued_bytes:
             self.hedging.note_upload(attempt.queued_bytes, now - attempt.sent_at)
         member.note_data(attempt.sent_at, now)
-        if member.failures:
-            member.note_answer()
-        self.last_failure = ""
+        member.note_answer()
+        self.last_failure, self.last_refusal = "", None
 
     def note_failure(self, member: Member, failure: Failure) -> None:
         """Learns what the failure of a call or a watch says about its member."""
         _log.debug("an attempt at %s has failed: %s", member.address, failure)
         self.last_failure = f"{member.address}: {failure}"
-        if "not supported for learner" in failure.message:
-            member.is_learner = True
-        if failure.is_answer or (failure.is_from_server and failure.code != "UNAVAILABLE"):
-            return
-        if failure.message == OTHER_CLUSTER:
-            self.members.identify(member, cluster_id=0, member_id=0)
-        elif failure.is_from_server:
+        self.last_refusal = failure if failure.is_from_member else self.last_refusal
+        if not failure.is_from_member:
+            self.sender.note_unreachable(member)
+        elif failure.retry is Retry.AT_OTHER_MEMBER:
             self.silence.note_no_leader(member, time.monotonic())
             self.members.forget_leader(member)
+        elif failure.retry is Retry.AT_VOTER:
+            member.is_learner = True
+        elif failure.retry is Retry.AT_OTHER_ADDRESS:
+            self.members.identify(member, cluster_id=0, member_id=0)
+        elif failure.retry is Retry.AT_OTHER_CLUSTER:
+            self.members.note_fence(member, failure)
         else:
-            self.sender.note_unreachable(member)
+            return
         self.discovery.refresh()

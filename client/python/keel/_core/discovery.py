@@ -8,9 +8,10 @@ import time
 
 from .. import _proto as pb
 from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError, UnsupportedError
+from .._proto import Retry
 from .._settings import Address, Settings
 from .chores import Chores, pause
-from .failure import Failure, Outcome
+from .failure import Failure
 from .members import Member
 from .methods import AUTH_STATUS, MEMBER_LIST, STATUS
 from .sender import Sender
@@ -114,9 +115,9 @@ class Discovery:
             # A reset can hide the reason that an earlier attempt has found.
             if status.diagnosis or not (member.first_failure and member.first_failure.diagnosis):
                 member.first_failure = status
-            if status.is_from_server:
+            if status.is_from_member:
                 self.is_connected = True
-            if status.outcome is Outcome.NEEDS_LOGIN and not member.is_seed:
+            if status.retry is Retry.AFTER_LOGIN and not member.is_seed:
                 # The address may have passed to another cluster, which refuses every token.
                 await self._identify_without_token(member)
             return

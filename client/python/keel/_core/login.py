@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from .. import _proto as pb
-from .._errors import KeelError, LoginError
+from .._errors import KeelError, LoginError, reword
 from .._settings import Settings
 from .methods import AUTHENTICATE, OwnCall
 from .transport import Metadata
 
-# With this metadata, a denial names the user and the key.
-_WANTS_DETAILS = ("keel-details", "true")
-
 
 def is_unchecked_login(error: Exception) -> bool:
     """Returns whether a member has not checked the password, so that the next login may succeed."""
-    return "too many wrong passwords" in str(error)
+    return isinstance(error, LoginError) and error.reason == "TooManyLogins"
 
 
 class Login:
@@ -23,7 +20,7 @@ class Login:
     def __init__(self, settings: Settings, call: OwnCall) -> None:
         self.is_needed = bool(settings.user)
         self.has_expired = False  # a login is due although no call waits for it
-        self.metadata: tuple[tuple[str, str], ...] = (_WANTS_DETAILS,)
+        self.metadata: tuple[tuple[str, str], ...] = ()
         self._settings = settings
         self._call = call
 
@@ -40,12 +37,11 @@ class Login:
         request = pb.AuthenticateRequest(name=settings.user, password=settings.password)
         try:
             reply = await self._call(AUTHENTICATE, request)
-            self.metadata = (_WANTS_DETAILS, ("token", reply.token))
+            self.metadata = (("token", reply.token),)
         except LoginError as error:
-            raise LoginError(
-                f"cannot log in as {settings.user!r}: check the user and the password ({error})"
-            ) from None
+            text = f"cannot log in as {settings.user!r}: check the user and the password ({error})"
+            raise reword(error, text) from None
         except KeelError as error:
-            if "authentication is not enabled" not in str(error):
+            if error.reason != "AuthNotEnabled":
                 raise
             self.metadata = ()

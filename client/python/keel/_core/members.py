@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import random
 import time
 from collections.abc import Collection, Iterable
@@ -26,6 +27,7 @@ class Member:
         self.cluster_id = 0
         self.is_learner = False
         self.is_silent = False
+        self.fenced_at = -math.inf  # when it has last refused as fenced, if no success has followed
         self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
         self.round_trip_s = 0.0
         self.failures = 0
@@ -39,11 +41,12 @@ class Member:
             self.busy_until = max(self.busy_until, now)
 
     def is_up(self, now: float) -> bool:
-        return not self.is_silent and self.down_until <= now
+        return not self.is_silent and self.down_until <= now and self.fenced_at == -math.inf
 
     def note_answer(self) -> None:
         self.failures = 0
         self.down_until = 0.0
+        self.fenced_at = -math.inf
 
     def note_unreachable(self, now: float) -> None:
         # Many calls fail together when a connection breaks. They count once.
@@ -62,6 +65,7 @@ class Members:
         self.term = 0
         self.cluster_id = 0
         self._leader_id = 0
+        self._fence: Failure | None = None
 
     def set_listed(self, addresses: Iterable[Address]) -> None:
         """Replaces the addresses that the cluster has named."""
@@ -90,6 +94,15 @@ class Members:
         if self.leader is member:
             self.leader, self._leader_id = None, 0
 
+    def note_fence(self, member: Member, refusal: Failure) -> None:
+        member.fenced_at, self._fence = time.monotonic(), refusal
+        self.forget_leader(member)
+
+    def find_fence(self, since: float) -> Failure | None:
+        """Returns the refusal if every seed has refused as fenced since that time."""
+        is_fenced = all(each.fenced_at >= since for each in self.all if each.is_seed)
+        return self._fence if is_fenced else None
+
     def _find_leader(self) -> None:
         now = time.monotonic()
         addresses = [each for each in self.voters() if each.id == self._leader_id != 0]
@@ -115,10 +128,11 @@ class Members:
         if wants_leader and leader is not None and leader is not avoid and leader.is_up(now):
             return leader
 
-        def rank(member: Member) -> tuple[bool, bool, float, bool, float]:
+        def rank(member: Member) -> tuple[float, ...]:
+            # A fence can be undone, so the fenced members come last, and take turns.
             # A silent member would hold the call, so even the one that has just failed is better.
-            down_until = max(now, member.down_until)
-            return member.is_silent, member is avoid, down_until, not member.id, random.random()
+            health = member.fenced_at, member.is_silent, member is avoid
+            return *health, max(now, member.down_until), not member.id, random.random()
 
         return min(self.voters() or self.all[:1], key=rank)
 

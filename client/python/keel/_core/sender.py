@@ -6,8 +6,9 @@ import time
 from typing import Any
 
 from .. import _proto as pb
+from .._proto import Retry
 from .chores import TICK_S, WAIT_S_MAX, pause
-from .failure import Failure, Outcome
+from .failure import Failure
 from .login import Login
 from .members import Member, Members
 from .methods import Method, Reply
@@ -41,7 +42,7 @@ class Sender:
             while not attempt.is_done and took_s < timeout_s:
                 idle_s += await pause([attempt], min(timeout_s - took_s, WAIT_S_MAX))
                 took_s = time.monotonic() - attempt.sent_at - idle_s
-            failure = attempt.failure if attempt.is_done else Failure("UNAVAILABLE", "no answer")
+            failure = attempt.failure if attempt.is_done else Failure("unavailable", "no answer")
         finally:
             attempt.close()
         if failure is None:
@@ -49,13 +50,15 @@ class Sender:
             if idle_s < TICK_S:
                 member.round_trip_s = min(member.round_trip_s or took_s, took_s)
             return method.reply.FromString(attempt.reply), took_s
-        if failure.outcome is Outcome.NEEDS_LOGIN:
+        if failure.retry is Retry.AFTER_LOGIN:
             # Only a token that has expired is renewed here; a call reports a failed first login.
             # A member of another cluster would refuse every token.
-            if metadata and not self._login.is_needed and self.members.belongs(member):
+            if sends_token and not self._login.is_needed and self.members.belongs(member):
                 self._login.note_refusal(attempt.metadata)
                 self._login.has_expired = self._login.is_needed
-        elif not failure.is_answer and not failure.is_from_server:
+        elif failure.retry is Retry.AT_OTHER_CLUSTER:
+            self.members.note_fence(member, failure)
+        elif not failure.is_from_member:
             self.note_unreachable(member)
         return failure, took_s
 

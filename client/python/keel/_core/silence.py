@@ -12,6 +12,7 @@ import time
 import weakref
 
 from .. import _proto as pb
+from .._proto import Retry
 from .chores import TICK_S, Chores
 from .discovery import Discovery
 from .failure import Failure
@@ -140,7 +141,7 @@ class SilenceDetector:
         reply, took_s = await self._sender.query(member, MEMBER_LIST, request, _PROBE_TIMEOUT_S)
         now = time.monotonic()
         # A refusal, such as that of an old token, shows at least that the member is running.
-        if isinstance(reply, Failure) and not reply.is_answer:
+        if isinstance(reply, Failure) and reply.retry not in (Retry.NEVER, Retry.AFTER_LOGIN):
             state.failures += 1
             if state.failures == 1 and state.is_suspected:
                 state.sent_at = now

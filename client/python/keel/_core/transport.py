@@ -18,7 +18,7 @@ from typing import Any
 
 from .._settings import Address
 from . import fork
-from .failure import Failure, Outcome, explain_response
+from .failure import Failure, explain_response, read_error
 from .tls import TlsFiles, explain_tls
 
 Metadata = Sequence[tuple[str, str]]
@@ -37,6 +37,8 @@ _READ_BYTES = 64 << 10
 _END_OF_STREAM = 2
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECTING = (errno.EINPROGRESS, errno.EALREADY, errno.EWOULDBLOCK)
+# With these, a member explains its refusals, and a fenced one refuses every call.
+_HEADERS = "connect-protocol-version: 1\r\nkeel-details: true\r\nkeel-avoid-fenced: true\r\n"
 _FIELD = re.compile(rb"\r\n(content-type|content-length|transfer-encoding|connection): *([^\r]*)")
 
 
@@ -121,7 +123,7 @@ class Exchange:
             self.queued_bytes = pool.upload_bytes
         if is_stream:
             request = b"\0" + len(request).to_bytes(4, "big") + request
-        head = f"POST {path} HTTP/1.1\r\nhost: {pool.address}\r\nconnect-protocol-version: 1\r\n"
+        head = f"POST {path} HTTP/1.1\r\nhost: {pool.address}\r\n{_HEADERS}"
         for name, value in metadata:
             head += f"{name}: {value}\r\n"
         if len(request) >= _ANNOUNCED_BYTES_MIN:
@@ -154,13 +156,12 @@ class Exchange:
         except OSError as error:
             # With TLS 1.3, the refusal of our certificate arrives in place of the first response.
             diagnosis = explain_tls(self.pool.address, self._files, error) if is_new else None
-            outcome = Outcome.UNKNOWN if self.is_sent and not diagnosis else Outcome.NOT_SENT
             text = str(diagnosis or error.strerror or error)
-            self.failure = Failure("UNAVAILABLE", text, outcome, diagnosis)
+            self.failure = Failure("unavailable", text, diagnosis=diagnosis)
         except (ValueError, LookupError, TypeError, AttributeError) as error:
-            self.failure = Failure("UNAVAILABLE", f"the response is not one of Keel ({error})")
+            self.failure = Failure("unavailable", f"the response is not one of Keel ({error})")
         except BaseException:
-            self.failure = Failure("UNAVAILABLE", "the attempt was interrupted")
+            self.failure = Failure("unavailable", "the attempt was interrupted")
             raise
         finally:
             self.is_done = True
@@ -329,5 +330,5 @@ class Exchange:
             if not body[0] & _END_OF_STREAM:
                 self.messages.append(bytes(body[5:end]))
             elif error := json.loads(body[5:end]).get("error"):
-                self.failure = Failure(error["code"].upper(), error.get("message", ""))
+                self.failure = read_error(error)
             del body[:end]

@@ -10,11 +10,12 @@ import threading
 import time
 
 from .. import _proto as pb
-from .._errors import CompactedError, KeelError, PermissionDeniedError
+from .._errors import CompactedError, KeelError
+from .._proto import Retry
 from . import fork
 from .chores import WAIT_S_MAX
 from .cluster import Cluster
-from .failure import Failure, Outcome
+from .failure import Failure
 from .hedging import stay_s
 from .home_cluster import HomeCluster
 from .login import is_unchecked_login
@@ -43,6 +44,7 @@ class Subscription:
         self.home = HomeCluster()
         self.delivered_revision = 0
         self.failures = self.refusals = 0  # since its last progress
+        self.failing_since = 0.0
         self.created = Signal()
         self.changed = Signal()  # a reader clears it before it looks into the buffer
         self.error: KeelError | None = None
@@ -202,19 +204,24 @@ class Watches:
                     if subscription.is_paused:
                         return
                 if stream.is_done or time.monotonic() >= stream.moved_at + STALL_S:
-                    failure = failure or stream.failure or Failure("UNAVAILABLE", "no answer")
+                    failure = failure or stream.failure or Failure("unavailable", "no answer")
         finally:
             stream.close()
             if self._places.get(subscription) is place:
                 del self._places[subscription]
+        if not subscription.failures:
+            subscription.failing_since = time.monotonic()
         cluster.note_failure(member, failure)
-        is_lasting = failure.outcome is Outcome.REFUSED and failure.code != "RESOURCE_EXHAUSTED"
-        if failure.outcome is Outcome.NEEDS_LOGIN:
-            is_lasting = not cluster.login.note_refusal(metadata)
-        if failure.outcome is not Outcome.NOT_DONE:
-            subscription.refusals += failure.is_answer or failure.is_internal
-        if is_lasting or subscription.refusals >= _REFUSALS_MAX:
+        needs_login = failure.retry is Retry.AFTER_LOGIN
+        subscription.refusals = subscription.refusals + 1 if failure.may_last or needs_login else 0
+        if (
+            failure.retry is Retry.NEVER
+            or (needs_login and not cluster.login.note_refusal(metadata))
+            or subscription.refusals >= _REFUSALS_MAX
+        ):
             raise failure.to_error()
+        if fence := cluster.members.find_fence(subscription.failing_since):
+            raise fence.to_error()
 
     def _receive(
         self, subscription: Subscription, member: Member, message: bytes
@@ -240,17 +247,10 @@ class Watches:
 
 
 def _explain_cancellation(subscription: Subscription, reply: pb.WatchResponse) -> Failure:
-    """Raises the error if another attempt would not help."""
     if reply.compact_revision:
         raise CompactedError(
             f"the watch cannot continue at revision {subscription.next_revision}: "
             f"everything before {reply.compact_revision} has been compacted"
         )
-    # The server puts gRPC's description of the status before its own words.
-    reason = reply.cancel_reason.rpartition("desc = ")[2]
-    if "permission denied" in reason:
-        raise PermissionDeniedError(reason)
-    failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
-    if reply.created and failure.outcome is Outcome.UNKNOWN:
-        raise failure.to_error()
-    return failure
+    details = reply.cancel_details if reply.HasField("cancel_details") else None
+    return Failure("canceled", reply.cancel_reason or "the watch was cancelled", details)

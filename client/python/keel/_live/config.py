@@ -20,6 +20,7 @@ from .._errors import (
     KeelError,
     LoginError,
     PermissionDeniedError,
+    reword,
 )
 from .._keys import Key, Range, decode_key, to_bytes
 from .._settings import Path
@@ -240,7 +241,7 @@ class ConfigJob(Job):
                 self._make_current(offer, verdict)
                 return
             miss = f"the cached version {verdict.version} is rejected: {verdict.reason}"
-        raise type(cause)(f"cannot load {self.subject}: {cause}; and {miss}") from None
+        raise reword(cause, f"cannot load {self.subject}: {cause}; and {miss}") from None
 
     async def _read(self) -> _Reading:
         keys, release_key = _keys.prefix(self._prefix), self._release_key

@@ -27,6 +27,7 @@ from .._errors import (
     TlsError,
     UnavailableError,
     UnsupportedError,
+    reword,
 )
 from .._keys import Range, decode_key, narrow, to_bounds
 from .._store import Store
@@ -178,7 +179,7 @@ class Job:
         text = f"cannot {action} {self.subject}: {error}"
         if isinstance(error, PermissionDeniedError) and not isinstance(error, LoginError):
             text += f'; the user needs the permission {need} for the prefix "{decode_key(prefix)}"'
-        return type(error)(text)
+        return reword(error, text)
 
     async def read_at_start(
         self, key: bytes, read: Callable[[], Awaitable[T]], has_cache: bool

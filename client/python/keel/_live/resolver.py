@@ -9,7 +9,7 @@ from typing import Any, Callable
 from .. import _keys
 from .._core.waiting import ASYNCIO, Signal
 from .._core.watches import Subscription
-from .._errors import CompactedError, KeelError, NoInstanceError
+from .._errors import CompactedError, KeelError, NoInstanceError, reword
 from .._settings import Path
 from .._store import Store
 from .cache import Cache
@@ -73,7 +73,7 @@ class ResolverJob(Job):
         except KeelError as error:
             if saved is None:
                 miss = self._cache.explain_miss()
-                raise type(error)(f"cannot resolve {self.subject}: {error}; and {miss}") from None
+                raise reword(error, f"cannot resolve {self.subject}: {error}; and {miss}") from None
             log.warning("the list of %s comes from the cache: %s", self.subject, error)
             self._set_instances([Instance(*fields) for fields in saved])
 

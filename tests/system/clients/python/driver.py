@@ -30,6 +30,12 @@ KINDS = {
     keel.CounterOutOfRangeError: "out_of_range",
     keel.AlreadyExistsError: "already_exists",
     keel.LeaseNotFoundError: "lease_not_found",
+    keel.NotFoundError: "not_found",
+    keel.NotAsExpectedError: "not_as_expected",
+    keel.ClaimLostError: "claim_lost",
+    keel.NoSpaceError: "no_space",
+    keel.ReadOnlyError: "read_only",
+    keel.FencedError: "fenced",
     keel.UnsupportedError: "unsupported",
     keel.ConflictError: "conflict",
     keel.ClosedError: "closed",
@@ -91,7 +97,8 @@ def show_entry(entry):
 
 def show_error(error):
     kind = next((name for each, name in KINDS.items() if isinstance(error, each)), "other")
-    return {"error": kind, "message": str(error) or repr(error)}
+    details = {name: getattr(error, name, "") for name in ("reason", "key", "index")}
+    return {"error": kind, "message": str(error) or repr(error), **details}
 
 
 def seconds(request, name):

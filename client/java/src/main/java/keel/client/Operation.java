@@ -102,8 +102,10 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
         .map(
             result -> {
               if (!result.succeeded()) {
-                throw new KeelException.AlreadyExists(
-                    "the key already exists: key \"" + key + "\"");
+                var error =
+                    new KeelException.AlreadyExists("the key already exists: key \"" + key + "\"");
+                error.initDetails("KeyExists", Key.encode(key).toByteArray(), "");
+                throw error;
               }
               return result.revision();
             });

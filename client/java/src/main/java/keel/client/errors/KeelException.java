@@ -30,7 +30,7 @@ public class KeelException extends RuntimeException {
     }
   }
 
-  /** Sets the details that a member has sent. Call it before the error is thrown. */
+  /** Sets the details of a refusal. Call it before the error is thrown. */
   public final void initDetails(String reason, byte[] key, String index) {
     this.reason = reason;
     this.key = key.clone();

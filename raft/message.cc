@@ -2,19 +2,13 @@
 
 #include <sstream>
 
+#include "base/match_variant.h"
 #include "base/numbers.h"
 #include "raft/config.h"
 
 namespace keel::raft {
 
 namespace {
-
-template <class... Fs>
-struct Overloaded : Fs... {
-  using Fs::operator()...;
-};
-template <class... Fs>
-Overloaded(Fs...) -> Overloaded<Fs...>;
 
 bool InRange(Index index) { return index.value() <= kOrdinalMax; }
 bool InRange(Term term) { return term.value() <= kOrdinalMax; }

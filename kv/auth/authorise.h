@@ -24,10 +24,6 @@ struct AuthScope {
                                              const std::string& user, LeaseId id,
                                              AuthState::Access access);
 
-// Returns whether AuthoriseCommand will read a lease's attached keys from the engine. If so, the
-// changes of all earlier commands must be in the engine first.
-[[nodiscard]] bool ReadsAttachedKeys(const Command& command);
-
 // Authorises all keys of a transaction, but not those of its leases.
 [[nodiscard]] KvError AuthoriseKeys(const AuthState& auth, const Origin& origin, const TxnOp& txn);
 

@@ -1,4 +1,4 @@
-// The commands of the log, as values and as bytes.
+// The commands of the log, as values and as bytes. traits.h declares their keys, access and cost.
 //
 // The encoding of a command is the payload of its log entry: its version as one byte, and then the
 // fields in the order in which command.cc visits them, as varints and length-prefixed strings
@@ -223,7 +223,6 @@ struct SettingChange {
   std::string text;
   friend bool operator==(const SettingChange&, const SettingChange&) = default;
 };
-// No alarm or fence refuses it, nor does a standby.
 struct SettingsOp {
   std::vector<SettingChange> changes;
   friend bool operator==(const SettingsOp&, const SettingsOp&) = default;
@@ -260,13 +259,10 @@ struct AuthOp {
   std::string password_hash;
   Permission permission;
   std::string token_key;  // a public key
-  // A cluster that refuses other writes takes these, because its operator must be able to log in.
-  [[nodiscard]] bool IsAlwaysAccepted() const { return action >= AuthAction::kAddTokenKey; }
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
 };
 
-// Changes the SetupRecords (kv/auth/auth_state.h); an empty field changes nothing. A cluster that
-// refuses other writes takes it, because its operator must be able to replace a member.
+// Changes the SetupRecords (kv/auth/auth_state.h); an empty field changes nothing.
 struct SetupOp {
   // The command is refused unless this token is stored, so of two rival changes only one counts.
   std::string removed_join_token;

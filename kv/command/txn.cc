@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "kv/command/counter.h"
+#include "kv/command/traits.h"
 
 namespace keel::kv {
 
@@ -23,72 +24,7 @@ bool Satisfies(const T& have, const T& want, CompareResult result) {
   return false;
 }
 
-bool IsPut(const RequestOp& op) {
-  return std::holds_alternative<PutOp>(op) || std::holds_alternative<AddOp>(op) ||
-         std::holds_alternative<InsertOp>(op) || std::holds_alternative<UpdateOp>(op);
-}
-
-void Count(const KeyRange& keys, TxnReadSummary* reads) {
-  ++reads->count;
-  reads->single_keys = reads->single_keys && keys.IsSingle();
-}
-
-void Count(const TxnOp& txn, TxnReadSummary* reads) {
-  for (const Compare& compare : txn.compares) Count(compare.keys, reads);
-  for (const auto* branch : {&txn.success, &txn.failure}) {
-    for (const RequestOp& op : *branch) {
-      if (const auto* range = std::get_if<RangeRequest>(&op)) Count(range->keys, reads);
-      if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
-      if (const auto* query = std::get_if<QueryOp>(&op)) Count(query->range(), reads);
-      const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op) ||
-                           std::holds_alternative<ClaimOp>(op) ||
-                           std::holds_alternative<SettleOp>(op);
-      reads->only = reads->only && !changes;
-    }
-  }
-}
-
-// Returns whether `matches` is true for an operation in either branch, including nested ones.
-template <class Matches>
-bool AnyOf(const TxnOp& txn, const Matches& matches) {
-  bool any = false;
-  ForEachOperation(txn, [&](const RequestOp& op) { any = any || matches(op); });
-  return any;
-}
-
 }  // namespace
-
-bool RewritesTask(const RequestOp& op) {
-  const auto* settle = std::get_if<SettleOp>(&op);
-  return settle != nullptr ? settle->action != SettleAction::kFinish
-                           : std::holds_alternative<ClaimOp>(op);
-}
-
-std::optional<RowAccess> FindRowAccess(const RequestOp& op) {
-  if (const auto* insert = std::get_if<InsertOp>(&op)) {
-    return RowAccess{.keys = insert->id.empty() ? RowsOf(insert->table)
-                                                : KeyRange{RowKey(insert->table, insert->id), ""},
-                     .writes = true};
-  }
-  if (const auto* update = std::get_if<UpdateOp>(&op))
-    return RowAccess{{.begin = RowKey(update->table, update->id)}, true, true};
-  if (const auto* query = std::get_if<QueryOp>(&op)) return RowAccess{query->range(), true};
-  if (const auto* claim = std::get_if<ClaimOp>(&op))
-    return RowAccess{RowsOf(claim->queue), true, true};
-  if (const auto* settle = std::get_if<SettleOp>(&op))
-    return RowAccess{{.begin = RowKey(settle->queue, IdOfNumber(settle->number))}, true, true};
-  return std::nullopt;
-}
-
-bool CountsFromNow(const Operation& operation) {
-  if (const auto* put = std::get_if<PutOp>(&operation)) return put->ttl_ms != 0;
-  const auto* txn = std::get_if<TxnOp>(&operation);
-  return txn != nullptr && AnyOf(*txn, [](const RequestOp& op) {
-           if (const auto* put = std::get_if<PutOp>(&op)) return put->ttl_ms != 0;
-           if (const auto* row = std::get_if<InsertOp>(&op)) return row->after_ms != 0;
-           return RewritesTask(op);
-         });
-}
 
 bool ReadsValues(const Compare& compare) {
   return compare.target == CompareTarget::kValue || compare.target == CompareTarget::kNumber;
@@ -129,34 +65,13 @@ bool MatchesMissingKey(const Compare& compare) {
 
 TxnReadSummary SummarizeReads(const TxnOp& txn) {
   TxnReadSummary reads;
-  Count(txn, &reads);
-  return reads;
-}
-
-bool WritesKeys(const Operation& operation) {
-  if (const auto* txn = std::get_if<TxnOp>(&operation)) return !SummarizeReads(*txn).only;
-  if (const auto* table = std::get_if<TableOp>(&operation))
-    return table->action != TableAction::kStep;
-  return std::holds_alternative<PutOp>(operation) ||
-         std::holds_alternative<DeleteRangeOp>(operation);
-}
-
-bool Puts(const TxnOp& txn) { return AnyOf(txn, IsPut); }
-
-bool RewritesTasks(const TxnOp& txn) { return AnyOf(txn, RewritesTask); }
-
-bool IsRangeAtRevision(const RequestOp& op) {
-  const auto* range = std::get_if<RangeRequest>(&op);
-  return range != nullptr && !range->keys.IsSingle() && !range->revision.IsNone();
-}
-
-bool HasRangeAtRevision(const TxnOp& txn) { return AnyOf(txn, IsRangeAtRevision); }
-
-bool ReadsOldRevision(const TxnOp& txn) {
-  return AnyOf(txn, [](const RequestOp& op) {
-    const auto* range = std::get_if<RangeRequest>(&op);
-    return range != nullptr && !range->revision.IsNone();
+  ForEachPart(txn, [&reads](const OpTraits& part) {
+    reads.only = reads.only && !part.Writes();
+    if (part.Writes()) return;
+    ++reads.count;
+    reads.single_keys = reads.single_keys && part.keys.IsSingle();
   });
+  return reads;
 }
 
 }  // namespace keel::kv

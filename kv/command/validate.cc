@@ -7,9 +7,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/match_variant.h"
 #include "base/table_prefixes.h"
 #include "kv/command/range.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 
 namespace keel::kv {
 
@@ -22,13 +23,12 @@ KvError CheckWrittenKey(const std::string& key) {
   return key.starts_with(kTablesPrefix) ? KvError::kServerKey : KvError::kNone;
 }
 
-// The rest of such an operation is checked when it meets its table.
-KvError CheckRowOp(const RequestOp& op) {
-  uint64_t time_ms = 0;
-  if (const auto* insert = std::get_if<InsertOp>(&op)) time_ms = insert->after_ms;
-  if (const auto* claim = std::get_if<ClaimOp>(&op)) time_ms = claim->duration_ms;
-  if (const auto* settle = std::get_if<SettleOp>(&op)) time_ms = settle->duration_ms;
+KvError CheckDuration(uint64_t time_ms) {
   return time_ms <= kTtlMsMax ? KvError::kNone : KvError::kBadTtl;
+}
+
+KvError CheckDelete(const DeleteRangeOp& remove) {
+  return remove.keys.begin.empty() ? KvError::kEmptyKey : KvError::kNone;
 }
 
 KvError CheckPut(const PutOp& put) {
@@ -44,13 +44,6 @@ KvError CheckPut(const PutOp& put) {
              : KvError::kBadTtl;
 }
 
-// Returns the key that the operation puts or adds to, if any.
-const std::string* WrittenKey(const RequestOp& op) {
-  if (const auto* put = std::get_if<PutOp>(&op)) return &put->key;
-  const auto* add = std::get_if<AddOp>(&op);
-  return add == nullptr ? nullptr : &add->key;
-}
-
 KvError CheckShape(const TxnOp& txn, uint64_t ops_max);
 
 KvError CheckQuery(const QueryOp& query) {
@@ -61,22 +54,25 @@ KvError CheckQuery(const QueryOp& query) {
              : KvError::kNoSuchTable;
 }
 
-KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
-  if (const auto* query = std::get_if<QueryOp>(&op))
-    return query->is_check ? KvError::kBadSteps : CheckQuery(*query);
-  if (const auto* range = std::get_if<RangeRequest>(&op)) return CheckRange(*range);
-  if (const auto* put = std::get_if<PutOp>(&op)) return CheckPut(*put);
-  if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
-    return remove->keys.begin.empty() ? KvError::kEmptyKey : KvError::kNone;
-  }
-  if (const auto* add = std::get_if<AddOp>(&op)) return CheckWrittenKey(add->key);
-  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-    if (nested->txn.size() != 1) return KvError::kBadCommand;
-    if (nested->txn.front().mode != TxnMode::kBranches) return KvError::kBadSteps;
-    return CheckShape(nested->txn.front(), ops_left);
-  }
-  // This is etcd's error for an empty request.
-  return std::holds_alternative<std::monostate>(op) ? KvError::kKeyNotFound : CheckRowOp(op);
+// The rest of an operation on a table or a queue is checked when it meets its table.
+KvError CheckOp(const RequestOp& request, uint64_t ops_left) {
+  return MatchVariant<KvError>(
+      request,
+      // This is etcd's error for an empty request.
+      [](const std::monostate&) { return KvError::kKeyNotFound; },
+      [](const RangeRequest& op) { return CheckRange(op); },
+      [](const PutOp& op) { return CheckPut(op); },
+      [](const DeleteRangeOp& op) { return CheckDelete(op); },
+      [ops_left](const NestedTxn& op) {
+        if (op.txn.size() != 1) return KvError::kBadCommand;
+        if (op.txn.front().mode != TxnMode::kBranches) return KvError::kBadSteps;
+        return CheckShape(op.txn.front(), ops_left);
+      },
+      [](const AddOp& op) { return CheckWrittenKey(op.key); },
+      [](const InsertOp& op) { return CheckDuration(op.after_ms); },
+      [](const UpdateOp&) { return KvError::kNone; },
+      [](const QueryOp& op) { return op.is_check ? KvError::kBadSteps : CheckQuery(op); },
+      [](const OneOfTypes<ClaimOp, SettleOp> auto& op) { return CheckDuration(op.duration_ms); });
 }
 
 // ---- duplicate keys ----
@@ -136,9 +132,9 @@ std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
     if (!branches.has_value() || !Join(*branches, &all)) return std::nullopt;
   }
   for (const RequestOp& op : ops) {
-    const std::string* const key = WrittenKey(op);
-    if (key == nullptr) continue;
-    Touched one{.puts = {*key}};
+    const OpTraits traits = TraitsOfOp(op);
+    if (!traits.PutsPlainKey()) continue;
+    Touched one{.puts = {traits.keys.name()}};
     if (std::holds_alternative<PutOp>(op)) one.plain_puts = one.puts;
     if (!Join(one, &all)) return std::nullopt;
   }
@@ -150,9 +146,9 @@ bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
   std::vector<size_t> hashes;
   hashes.reserve(ops.size());
   for (const RequestOp& op : ops) {
-    if (std::holds_alternative<DeleteRangeOp>(op) || std::holds_alternative<NestedTxn>(op))
-      return false;
-    if (const std::string* key = WrittenKey(op)) hashes.push_back(std::hash<std::string>()(*key));
+    const OpTraits traits = TraitsOfOp(op);
+    if (traits.effect == Effect::kDelete || traits.nested != nullptr) return false;
+    if (traits.PutsPlainKey()) hashes.push_back(std::hash<std::string_view>()(traits.keys.name()));
   }
   std::ranges::sort(hashes);
   return std::ranges::adjacent_find(hashes) == hashes.end();
@@ -178,14 +174,9 @@ KvError CheckSteps(const TxnOp& txn) {
   std::optional<Revision> revision;
   for (const RequestOp& op : txn.success) {
     const auto* const query = std::get_if<QueryOp>(&op);
-    const auto* const remove = std::get_if<DeleteRangeOp>(&op);
     if (query != nullptr && !revision.has_value()) revision = query->revision;
-    if ((query != nullptr && query->revision != *revision) ||
-        (remove != nullptr && !remove->keys.IsSingle()) ||
-        std::holds_alternative<RangeRequest>(op) || std::holds_alternative<ClaimOp>(op) ||
-        std::holds_alternative<NestedTxn>(op)) {
+    if (!TraitsOfOp(op).is_step || (query != nullptr && query->revision != *revision))
       return KvError::kBadSteps;
-    }
     const KvError bad = query != nullptr ? CheckQuery(*query) : CheckOp(op, 0);
     if (bad != KvError::kNone) return bad;
   }
@@ -202,38 +193,31 @@ KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
 }
 
 KvError ValidateCommand(const Command& command, const CommandLimits& limits) {
-  const Operation& operation = command.operation;
-  if (const auto* put = std::get_if<PutOp>(&operation)) return CheckPut(*put);
-  if (const auto* txn = std::get_if<TxnOp>(&operation)) return ValidateTxn(*txn, limits);
-  if (const auto* remove = std::get_if<DeleteRangeOp>(&operation)) {
-    return remove->keys.begin.empty() ? KvError::kEmptyKey : KvError::kNone;
-  }
-  if (const auto* grant = std::get_if<LeaseGrantOp>(&operation)) {
-    if (grant->ttl_s > kLeaseTtlMax) return KvError::kLeaseTtlTooLarge;
-    return grant->id.IsNone() ? KvError::kBadCommand : KvError::kNone;
-  }
-  if (const auto* open = std::get_if<SessionOpenOp>(&operation)) {
-    return open->id.IsNone() ? KvError::kBadCommand : KvError::kNone;
-  }
-  return KvError::kNone;
+  return MatchVariant<KvError>(
+      command.operation, [](const PutOp& op) { return CheckPut(op); },
+      [](const DeleteRangeOp& op) { return CheckDelete(op); },
+      [&limits](const TxnOp& op) { return ValidateTxn(op, limits); },
+      [](const LeaseGrantOp& op) {
+        if (op.ttl_s > kLeaseTtlMax) return KvError::kLeaseTtlTooLarge;
+        return op.id.IsNone() ? KvError::kBadCommand : KvError::kNone;
+      },
+      [](const SessionOpenOp& op) {
+        return op.id.IsNone() ? KvError::kBadCommand : KvError::kNone;
+      },
+      // These are checked only when they are applied.
+      [](const OneOfTypes<CompactOp, LeaseRevokeOp, LeaseCheckpointOp, SessionCloseOp, AlarmOp,
+                          AuthOp, ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp,
+                          VoidOp, ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp,
+                          SetupOp> auto&) { return KvError::kNone; });
 }
 
 size_t LongestWrittenKeyBytes(const Operation& operation) {
-  if (const auto* put = std::get_if<PutOp>(&operation)) return put->key.size();
-  if (const auto* auth = std::get_if<AuthOp>(&operation)) {
-    if (auth->action == AuthAction::kUserAdd) return auth->user.size();
-    if (auth->action == AuthAction::kRoleAdd) return auth->role.size();
-  }
-  size_t longest = 0;
-  if (const auto* txn = std::get_if<TxnOp>(&operation)) {
-    ForEachOperation(*txn, [&longest](const RequestOp& op) {
-      if (const std::string* key = WrittenKey(op)) longest = std::max(longest, key->size());
-      if (const auto* row = std::get_if<InsertOp>(&op))
-        longest = std::max(longest, row->table.size() + 1 + row->id.size());
-      if (const auto* row = std::get_if<UpdateOp>(&op))
-        longest = std::max(longest, row->table.size() + 1 + row->id.size());
-    });
-  }
+  const CommandTraits command = TraitsOfCommand(operation);
+  size_t longest = command.new_name.size();
+  ForEachPart(command, [&longest](const OpTraits& part) {
+    const size_t prefix_bytes = part.keys.IsInTable() ? part.keys.table().size() + 1 : 0;
+    if (part.Puts()) longest = std::max(longest, prefix_bytes + part.keys.name().size());
+  });
   return longest;
 }
 

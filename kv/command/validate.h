@@ -18,8 +18,8 @@ struct CommandLimits {
 [[nodiscard]] KvError ValidateCommand(const Command& command, const CommandLimits& limits);
 [[nodiscard]] KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits);
 
-// Returns the length of the longest key that a put or an Add in any branch names. The name of a new
-// user or role is a key in the store too. The keys that a standby copies do not count.
+// Returns the length of the longest key that the command names and may put. The name of a new user
+// or role is a key in the store too. The keys that a standby copies do not count.
 [[nodiscard]] size_t LongestWrittenKeyBytes(const Operation& operation);
 
 }  // namespace keel::kv

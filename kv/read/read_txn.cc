@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/match_variant.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
 
@@ -65,15 +66,19 @@ Result<size_t> TxnReader::Step() {
     open.started_count += count;
     if (has_started_gets_) return size_t{0};
   }
-  const RequestOp& op = branch[open.result.results.size()];
-  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-    open_.push_back({.txn = &nested->txn.front()});
-    return size_t{0};
-  }
-  if (const auto* query = std::get_if<QueryOp>(&op)) return StepQuery(*query, &open);
-  const auto* range = std::get_if<RangeRequest>(&op);
-  KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
-  return StepRange(*range, &open);
+  return MatchVariant<Result<size_t>>(
+      branch[open.result.results.size()],
+      [&](const RangeRequest& op) { return StepRange(op, &open); },
+      [&](const QueryOp& op) { return StepQuery(op, &open); },
+      [&](const NestedTxn& op) {
+        open_.push_back({.txn = &op.txn.front()});
+        return size_t{0};
+      },
+      [](const OneOfTypes<std::monostate, PutOp, DeleteRangeOp, AddOp, InsertOp, UpdateOp, ClaimOp,
+                          SettleOp> auto&) {
+        KEEL_CHECK(false) << "ReadTxn got a transaction that writes";
+        return size_t{0};
+      });
 }
 
 bool TxnReader::StartGets(std::span<const RequestOp> ops) const {

@@ -8,14 +8,6 @@
 
 namespace keel::kv {
 
-bool IsAllowedWhileCorrupt(const Operation& operation) {
-  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAlwaysAccepted();
-  if (std::holds_alternative<SetupOp>(operation)) return true;
-  // The operator may be about to restore, so the last writes must still reach the archive.
-  return std::holds_alternative<AlarmOp>(operation) ||
-         std::holds_alternative<ArchiveRecord>(operation);
-}
-
 void Alarms::Apply(const AlarmOp& op, WriteBatch* batch) {
   if (op.raise) {
     raised_.insert({op.kind, op.member});

@@ -14,8 +14,6 @@
 
 namespace keel::kv {
 
-[[nodiscard]] bool IsAllowedWhileCorrupt(const Operation& operation);
-
 class Alarms {
  public:
   using Raised = std::set<std::pair<AlarmKind, NodeId>>;

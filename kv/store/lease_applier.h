@@ -15,12 +15,6 @@
 
 namespace keel::kv {
 
-[[nodiscard]] inline bool IsOfLeases(const Operation& operation) {
-  return std::holds_alternative<LeaseGrantOp>(operation) ||
-         std::holds_alternative<LeaseRevokeOp>(operation) ||
-         std::holds_alternative<LeaseCheckpointOp>(operation);
-}
-
 class LeaseApplier {
  public:
   using OnLease = std::function<void(LeaseId, const Lease*)>;

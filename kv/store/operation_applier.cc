@@ -7,9 +7,10 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/match_variant.h"
 #include "base/table_prefixes.h"
 #include "kv/command/counter.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/read/range_reader.h"
 #include "kv/read/read_txn.h"
 
@@ -34,9 +35,15 @@ bool NeedsCompletion(const PutOp& op) {
   return op.ignore_value || op.ignore_lease || op.sets_deadline();
 }
 
+template <class T>
+Result<OpResult> ToOpResult(Result<T> result) {
+  if (!result.ok()) return result.status();
+  return OpResult(*std::move(result));
+}
+
 }  // namespace
 
-Result<Outcome> OperationApplier::Put(const PutOp& op) {
+Result<Outcome> OperationApplier::Apply(const PutOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
   if (refused != KvError::kNone) return Outcome{.error = refused};
   if (!op.prev_kv && !op.create_only && !NeedsCompletion(op) &&
@@ -48,7 +55,7 @@ Result<Outcome> OperationApplier::Put(const PutOp& op) {
   return Commit(std::move(result));
 }
 
-Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
+Result<Outcome> OperationApplier::Apply(const DeleteRangeOp& op) {
   if (!op.prev_kv && !parts_.is_trial && !ReachesTables(op.keys)) {
     KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete({&op.keys, 1}));
     return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
@@ -57,9 +64,9 @@ Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
   return Commit(std::move(result));
 }
 
-Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
+Result<Outcome> OperationApplier::Apply(const TxnOp& op) {
   // A transaction that may put keys is refused, even if its chosen branch puts none.
-  if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
+  if (parts_.no_space && AnyPart(op, &OpTraits::Puts)) return Outcome{.error = KvError::kNoSpace};
   if (op.mode == TxnMode::kSteps) plan_.BeginSteps();
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
@@ -206,39 +213,33 @@ Result<OpResult> OperationApplier::PlanStep(const RequestOp& op) {
                 nullptr);
 }
 
-Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path, size_t* at) {
-  if (const auto* put = std::get_if<PutOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
-    return OpResult(std::move(result));
-  }
-  if (const auto* add = std::get_if<AddOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(const AddResult result, PlanAdd(*add));
-    return OpResult(result);
-  }
-  if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
-    KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(*remove));
-    return OpResult(std::move(result));
-  }
-  if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-    NestedTxnResult result;
-    KEEL_ASSIGN_OR_RETURN(TxnResult inner, PlanTxn(nested->txn.front(), path, at));
-    result.txn.push_back(std::move(inner));
-    return OpResult(std::move(result));
-  }
-  if (const auto* insert = std::get_if<InsertOp>(&op)) return rows_.Plan(*insert);
-  if (const auto* update = std::get_if<UpdateOp>(&op)) return rows_.Plan(*update);
-  if (const auto* query = std::get_if<QueryOp>(&op)) return rows_.Plan(*query);
-  if (const auto* claim = std::get_if<ClaimOp>(&op)) return rows_.Plan(*claim);
-  if (const auto* settle = std::get_if<SettleOp>(&op)) return rows_.Plan(*settle);
-  const auto* range = std::get_if<RangeRequest>(&op);
-  KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
-  ++ranges_;
-  if (IsRangeAtRevision(op) && range->keys.Contains(range->keys.begin)) {
-    if (read_earlier_.Overlaps(range->keys)) plan_.Charge(kRepeatedEarlierRangeCostBytes);
-    read_earlier_.Add(range->keys);
-  }
-  KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
-  return OpResult(std::move(result));
+Result<OpResult> OperationApplier::PlanOp(const RequestOp& request, const Path& path, size_t* at) {
+  return MatchVariant<Result<OpResult>>(
+      request,
+      [](const std::monostate&) {
+        KEEL_CHECK(false) << "validation accepted an empty request";
+        return OpResult();
+      },
+      [&](const RangeRequest& op) {
+        ++ranges_;
+        if (TraitsOfOp(request).WalksOldRevision() && op.keys.Contains(op.keys.begin)) {
+          if (read_earlier_.Overlaps(op.keys)) plan_.Charge(kRepeatedEarlierRangeCostBytes);
+          read_earlier_.Add(op.keys);
+        }
+        return ToOpResult(Read(op));
+      },
+      [&](const PutOp& op) { return ToOpResult(PlanPut(op)); },
+      [&](const AddOp& op) { return ToOpResult(PlanAdd(op)); },
+      [&](const DeleteRangeOp& op) { return ToOpResult(PlanDelete(op)); },
+      [&](const NestedTxn& op) -> Result<OpResult> {
+        NestedTxnResult result;
+        KEEL_ASSIGN_OR_RETURN(TxnResult inner, PlanTxn(op.txn.front(), path, at));
+        result.txn.push_back(std::move(inner));
+        return OpResult(std::move(result));
+      },
+      [&](const OneOfTypes<InsertOp, UpdateOp, QueryOp, ClaimOp, SettleOp> auto& op) {
+        return rows_.Plan(op);
+      });
 }
 
 Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {

@@ -48,9 +48,9 @@ class OperationApplier {
         rows_({parts.tables, &plan_, parts.pending, parts.now_ms}) {}
 
   // The outcomes have no revision yet; the store sets it.
-  [[nodiscard]] Result<Outcome> Put(const PutOp& op);
-  [[nodiscard]] Result<Outcome> DeleteRange(const DeleteRangeOp& op);
-  [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
+  [[nodiscard]] Result<Outcome> Apply(const PutOp& op);
+  [[nodiscard]] Result<Outcome> Apply(const DeleteRangeOp& op);
+  [[nodiscard]] Result<Outcome> Apply(const TxnOp& op);
   // Returns the size of the keys and values in the complete reply.
   [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_ + rows_.reply_bytes(); }
 
@@ -61,8 +61,8 @@ class OperationApplier {
   [[nodiscard]] RowApplier& rows() { return rows_; }
 
  private:
-  // The results of the compares, in the order in which Txn visits the transactions. They select the
-  // branches.
+  // The results of the compares, in the order in which Choose visits the transactions. They select
+  // the branches.
   using Path = std::vector<bool>;
 
   [[nodiscard]] Result<bool> Evaluate(const Compare& compare);

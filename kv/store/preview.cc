@@ -4,6 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "kv/command/traits.h"
+
 namespace keel::kv {
 
 namespace {
@@ -15,14 +17,6 @@ Revision TakeRevision(const ReadView& view, TxnOp* txn) {
     if (auto* const query = std::get_if<QueryOp>(&op)) named = std::exchange(query->revision, {});
   }
   return named.IsNone() ? view.revision() : named;
-}
-
-std::string TableNamedBy(const RequestOp& op) {
-  if (const auto* insert = std::get_if<InsertOp>(&op)) return insert->table;
-  if (const auto* update = std::get_if<UpdateOp>(&op)) return update->table;
-  if (const auto* query = std::get_if<QueryOp>(&op)) return query->table;
-  const auto* const settle = std::get_if<SettleOp>(&op);
-  return settle == nullptr ? "" : settle->queue;
 }
 
 }  // namespace
@@ -44,7 +38,7 @@ Preview::Preview(const ReadView& view, TxnOp txn, uint64_t budget_bytes)
 
 Status Preview::LoadTables() {
   for (const RequestOp& op : txn_.success) {
-    const std::string name = TableNamedBy(op);
+    const std::string name(TraitsOfOp(op).keys.table());
     if (name.empty() || tables_.Find(name) != nullptr) continue;
     KEEL_ASSIGN_OR_RETURN(std::optional<Table> table, ReadTable(view_, name, state_.revision));
     if (table.has_value()) tables_.by_prefix.emplace(name + '/', *std::move(table));

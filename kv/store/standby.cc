@@ -39,16 +39,6 @@ bool HasOnlyFirstUser(const AuthState& auth) {
 
 }  // namespace
 
-bool IsAllowedInStandby(const Command& command) {
-  const Operation& op = command.operation;
-  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
-  if (std::holds_alternative<SetupOp>(op)) return true;
-  return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
-         std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<ArchiveRecord>(op) || std::holds_alternative<SessionOpenOp>(op) ||
-         std::holds_alternative<SessionCloseOp>(op) || std::holds_alternative<KeepHistoryOp>(op);
-}
-
 std::string Standby::NameKey(std::string_view rest) const {
   return layout::NameKey(Family::kState, kStandbyName).append(rest);
 }

@@ -29,9 +29,6 @@ struct StandbyState {
   bool is_from_etcd = false;
 };
 
-// Returns whether a standby applies the command.
-[[nodiscard]] bool IsAllowedInStandby(const Command& command);
-
 class Standby {
  public:
   // The store's parts outlive this object.

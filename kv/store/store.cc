@@ -7,9 +7,10 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/match_variant.h"
 #include "base/mutant.h"
 #include "kv/auth/authorise.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/command/validate.h"
 #include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
@@ -29,16 +30,16 @@ constexpr uint64_t kAwaitedBytesMax = uint64_t{128} << 20;
 // Returns whether the command reads data from the engine that earlier commands of the batch may
 // have changed.
 bool NeedsEngine(const Command& command, bool auth_enabled) {
-  if (std::holds_alternative<LeaseRevokeOp>(command.operation) ||
-      std::holds_alternative<ExpireKeysOp>(command.operation) ||
-      std::holds_alternative<KeepHistoryOp>(command.operation) ||
-      std::holds_alternative<CopyOp>(command.operation) ||
-      std::holds_alternative<PromoteOp>(command.operation)) {
-    return true;
-  }
-  if (auth_enabled && ReadsAttachedKeys(command)) return true;
-  const auto* txn = std::get_if<TxnOp>(&command.operation);
-  return txn != nullptr && ReadsOldRevision(*txn);
+  const CommandTraits traits = TraitsOfCommand(command.operation);
+  // The permission to attach a key to a lease depends on the keys that the lease has.
+  return traits.needs_engine || AnyPart(traits, [auth_enabled](const OpTraits& part) {
+           return !part.revision.IsNone() || (auth_enabled && !part.lease.IsNone());
+         });
+}
+
+Result<Outcome> ToOutcome(const Result<KvError>& refused) {
+  if (!refused.ok()) return refused.status();
+  return Outcome{.error = *refused};
 }
 
 }  // namespace
@@ -273,16 +274,12 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
       const KvError refused,
       AuthoriseCommand(command, {.auth = auth_.get(), .engine = options_.engine}));
   if (refused != KvError::kNone) return Outcome{.error = refused};
-  if (const auto* op = std::get_if<SettingsOp>(&command.operation)) return ChangeSettings(*op);
-  if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
+  const AllowedStates allowed = TraitsOfCommand(command.operation).allowed;
+  if (switchover_.fence() != Fence::kNone && !allowed.fenced)
     return Outcome{.error = KvError::kFenced};
-  }
-  if (alarms_.IsRaised(AlarmKind::kCorrupt) && !IsAllowedWhileCorrupt(command.operation)) {
+  if (alarms_.IsRaised(AlarmKind::kCorrupt) && !allowed.corrupt)
     return Outcome{.error = KvError::kCorrupt};
-  }
-  if (standby().has_value() && !IsAllowedInStandby(command)) {
-    return Outcome{.error = KvError::kStandby};
-  }
+  if (standby().has_value() && !allowed.standby) return Outcome{.error = KvError::kStandby};
   if (IsRefusedAsReadOnly(command)) return Outcome{.error = KvError::kReadOnly};
   pending_.BeginCommand(
       {.command = entry.payload, .place = entry.place, .sender = &command.origin});
@@ -291,45 +288,74 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
   return outcome;
 }
 
+Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& command,
+                                         const auto& op) {
+  // Small replies are kept for clients even when there is no room for large ones.
+  uint64_t kept_bytes_max = options_.sessions.answer_bytes_max;
+  if (!entry.is_awaited && command.origin.session.IsNone()) kept_bytes_max = 0;
+  if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
+  OperationApplier applier({.pending = &pending_,
+                            .leases = &leases_,
+                            .tables = &tables_,
+                            .state = &state_,
+                            .no_space = IsFull(),
+                            .counts = options_.counts,
+                            .budget_bytes = command.budget_bytes,
+                            .is_trial = command.is_trial,
+                            .kept_bytes_max = kept_bytes_max,
+                            .now_ms = entry.stamped_ms});
+  Result<Outcome> outcome = applier.Apply(op);
+  if (entry.is_awaited && outcome.ok() && outcome->error == KvError::kNone) {
+    awaited_bytes_ += applier.reply_bytes();
+  }
+  return outcome;
+}
+
 Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& command) {
-  const Operation& operation = command.operation;
-  if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
-  if (const auto* op = std::get_if<KeepHistoryOp>(&operation)) return KeepHistory(*op);
-  if (std::holds_alternative<ExpireKeysOp>(operation)) return ExpireKeys(entry.stamped_ms);
-  if (const auto* op = std::get_if<TableOp>(&operation)) return ChangeTables(*op, command.origin);
-  if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
-  if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
-    return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
-  }
-  if (const auto* op = std::get_if<SessionCloseOp>(&operation)) {
-    return Outcome{.error = sessions_.Close(op->id, command.origin.user, SessionScope())};
-  }
-  if (const auto* op = std::get_if<AlarmOp>(&operation)) {
-    alarms_.Apply(*op, &pending_.batch());
-    return Outcome();
-  }
-  if (const auto* op = std::get_if<ArchiveRecord>(&operation)) {
-    RecordArchive(*op);
-    return Outcome();
-  }
-  if (const auto* op = std::get_if<AuthOp>(&operation)) {
-    return Outcome{.error = ChangeAuth(*op)};
-  }
-  if (const auto* op = std::get_if<SetupOp>(&operation)) return Outcome{.error = ChangeSetup(*op)};
-  if (const auto* op = std::get_if<CopyOp>(&operation)) {
-    pending_.BeginCommand({});  // the sender is not the author of these changes
-    KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Copy(*op, MakeLeaseApplier(), IsFull()));
-    return Outcome{.error = refused};
-  }
-  if (const auto* op = std::get_if<PromoteOp>(&operation)) return Promote(*op);
-  if (const auto* op = std::get_if<FenceOp>(&operation)) {
-    return Outcome{.error = switchover_.SetFence(*op, &pending_.batch())};
-  }
-  if (std::holds_alternative<ReleaseLeasesOp>(operation)) {
-    switchover_.HoldLeases(false, &pending_.batch());
-    return Outcome();
-  }
-  return ApplyKeyOperation(entry, command);
+  const std::string& user = command.origin.user;
+  return MatchVariant<Result<Outcome>>(
+      command.operation,
+      [&](const OneOfTypes<PutOp, DeleteRangeOp, TxnOp> auto& op) {
+        return ApplyKeyOperation(entry, command, op);
+      },
+      [&](const TableOp& op) { return ChangeTables(op, command.origin); },
+      [&](const ExpireKeysOp&) { return ExpireKeys(entry.stamped_ms); },
+      [&](const CompactOp& op) { return ToOutcome(Compact(op)); },
+      [&](const KeepHistoryOp& op) { return KeepHistory(op); },
+      [&](const LeaseGrantOp& op) { return GrantLease(op, command.origin); },
+      [&](const LeaseRevokeOp& op) { return ToOutcome(MakeLeaseApplier().Revoke(op, entry.term)); },
+      [&](const LeaseCheckpointOp& op) {
+        MakeLeaseApplier().Checkpoint(op);
+        return Outcome();
+      },
+      [&](const SessionOpenOp& op) {
+        return ToOutcome(sessions_.Open(op.id, user, SessionScope()));
+      },
+      [&](const SessionCloseOp& op) {
+        return ToOutcome(sessions_.Close(op.id, user, SessionScope()));
+      },
+      [&](const AlarmOp& op) {
+        alarms_.Apply(op, &pending_.batch());
+        return Outcome();
+      },
+      [&](const SettingsOp& op) { return ChangeSettings(op); },
+      [&](const ArchiveRecord& op) {
+        RecordArchive(op);
+        return Outcome();
+      },
+      [&](const AuthOp& op) { return ToOutcome(ChangeAuth(op)); },
+      [&](const SetupOp& op) { return ToOutcome(ChangeSetup(op)); },
+      [&](const VoidOp&) { return ToOutcome(KvError::kVoided); },
+      [&](const CopyOp& op) {
+        pending_.BeginCommand({});  // the sender is not the author of these changes
+        return ToOutcome(standby_.Copy(op, MakeLeaseApplier(), IsFull()));
+      },
+      [&](const PromoteOp& op) { return Promote(op); },
+      [&](const FenceOp& op) { return ToOutcome(switchover_.SetFence(op, &pending_.batch())); },
+      [&](const ReleaseLeasesOp&) {
+        switchover_.HoldLeases(false, &pending_.batch());
+        return Outcome();
+      });
 }
 
 Result<Outcome> Store::ExpireKeys(uint64_t now_ms) {
@@ -360,50 +386,14 @@ LeaseApplier Store::MakeLeaseApplier() {
                        .on_lease = &options_.on_lease});
 }
 
-Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Command& command) {
-  const Operation& operation = command.operation;
-  LeaseApplier executor = MakeLeaseApplier();
-  if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) {
-    const bool is_limited = auth_->CheckRoot(command.origin) != KvError::kNone;
-    const uint64_t owner = is_limited ? Checksum(command.origin.user) | 1 : 0;
-    // A user may have as many leases as are still free, which always leaves some to the others.
-    if (is_limited && leases_.CountOf(owner) + leases_.leases().size() >= settings_->leases_max()) {
-      return Outcome{.error = KvError::kTooManyLeases};
-    }
-    return executor.Grant(*op, owner);
+Outcome Store::GrantLease(const LeaseGrantOp& op, const Origin& origin) {
+  const bool is_limited = auth_->CheckRoot(origin) != KvError::kNone;
+  const uint64_t owner = is_limited ? Checksum(origin.user) | 1 : 0;
+  // A user may have as many leases as are still free, which always leaves some to the others.
+  if (is_limited && leases_.CountOf(owner) + leases_.leases().size() >= settings_->leases_max()) {
+    return Outcome{.error = KvError::kTooManyLeases};
   }
-  if (const auto* op = std::get_if<LeaseRevokeOp>(&operation)) {
-    KEEL_ASSIGN_OR_RETURN(const KvError refused, executor.Revoke(*op, entry.term));
-    return Outcome{.error = refused};
-  }
-  executor.Checkpoint(std::get<LeaseCheckpointOp>(operation));
-  return Outcome();
-}
-
-Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& command) {
-  // Small replies are kept for clients even when there is no room for large ones.
-  uint64_t kept_bytes_max = options_.sessions.answer_bytes_max;
-  if (!entry.is_awaited && command.origin.session.IsNone()) kept_bytes_max = 0;
-  if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
-  OperationApplier applier({.pending = &pending_,
-                            .leases = &leases_,
-                            .tables = &tables_,
-                            .state = &state_,
-                            .no_space = IsFull(),
-                            .counts = options_.counts,
-                            .budget_bytes = command.budget_bytes,
-                            .is_trial = command.is_trial,
-                            .kept_bytes_max = kept_bytes_max,
-                            .now_ms = entry.stamped_ms});
-  const auto* const put = std::get_if<PutOp>(&command.operation);
-  const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);
-  Result<Outcome> outcome = put != nullptr      ? applier.Put(*put)
-                            : remove != nullptr ? applier.DeleteRange(*remove)
-                                                : applier.Txn(std::get<TxnOp>(command.operation));
-  if (entry.is_awaited && outcome.ok() && outcome->error == KvError::kNone) {
-    awaited_bytes_ += applier.reply_bytes();
-  }
-  return outcome;
+  return MakeLeaseApplier().Grant(op, owner);
 }
 
 KvError Store::Compact(const CompactOp& op) {

@@ -141,8 +141,9 @@ class Store {
   [[nodiscard]] KvError ChangeAuth(const AuthOp& op);
   [[nodiscard]] KvError ChangeSetup(const SetupOp& op);
   [[nodiscard]] Result<Outcome> ApplyOperation(const LogEntry& entry, const Command& command);
-  [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
-  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
+  [[nodiscard]] Outcome GrantLease(const LeaseGrantOp& op, const Origin& origin);
+  [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command,
+                                                  const auto& op);
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
   [[nodiscard]] Result<Outcome> ChangeTables(const TableOp& op, const Origin& origin);
   Status TakeOverTables(bool rebuilds);

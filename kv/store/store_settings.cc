@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/store/store.h"
 #include "kv/store/table_applier.h"
 
@@ -74,8 +74,9 @@ bool Store::IsRefusedAsReadOnly(const Command& command) const {
   if (put != nullptr && !put->lease.IsNone() &&
       (put->key.starts_with("services/") || put->key.starts_with("__keel/instances/")))
     return false;
-  return WritesKeys(command.operation) && !(command.origin.note.starts_with("recovery") &&
-                                            auth_->CheckRoot(command.origin) == KvError::kNone);
+  return AnyPart(TraitsOfCommand(command.operation), &OpTraits::Writes) &&
+         !(command.origin.note.starts_with("recovery") &&
+           auth_->CheckRoot(command.origin) == KvError::kNone);
 }
 
 }  // namespace keel::kv

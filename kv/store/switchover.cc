@@ -8,14 +8,6 @@
 
 namespace keel::kv {
 
-bool IsAllowedWhileFenced(const Command& command) {
-  const Operation& op = command.operation;
-  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
-  if (std::holds_alternative<SetupOp>(op)) return true;
-  return std::holds_alternative<FenceOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<ArchiveRecord>(op);
-}
-
 Status Switchover::Load(Engine* engine) {
   std::string record;
   KEEL_ASSIGN_OR_RETURN(holds_leases_,

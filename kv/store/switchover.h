@@ -19,9 +19,6 @@ namespace keel::kv {
 
 inline constexpr std::string_view kPredecessorName = "predecessor";  // in the state family
 
-// Returns whether a fenced cluster applies the command.
-[[nodiscard]] bool IsAllowedWhileFenced(const Command& command);
-
 class Switchover {
  public:
   Status Load(Engine* engine);

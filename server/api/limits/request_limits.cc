@@ -3,7 +3,6 @@
 #include <string>
 #include <variant>
 
-#include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "server/api/translate/errors.h"
 

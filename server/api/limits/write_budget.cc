@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <variant>
 
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/table/table.h"
 #include "server/api/limits/serial_tasks.h"
 
@@ -16,42 +16,24 @@ constexpr uint64_t kSecondBudgetBytes = uint64_t{2} << 20;
 constexpr uint64_t kFirstBudgetTurns = 48;
 constexpr uint64_t kSecondBudgetTurns = 4;
 
-bool MayReadMuch(const kv::Operation& operation) {
-  if (const auto* put = std::get_if<kv::PutOp>(&operation))
-    return put->prev_kv || put->ignore_value;
-  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&operation)) {
-    return remove->prev_kv || !remove->keys.IsSingle();
-  }
-  return std::holds_alternative<kv::TxnOp>(operation);
-}
-
-bool HasRange(const kv::TxnOp& txn) {
-  const auto is_range = [](const kv::RequestOp& op) {
-    if (const auto* range = std::get_if<kv::RangeRequest>(&op)) return !range->keys.IsSingle();
-    if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return !remove->keys.IsSingle();
-    if (const auto* query = std::get_if<kv::QueryOp>(&op)) return !query->range().IsSingle();
-    const auto* nested = std::get_if<kv::NestedTxn>(&op);
-    return nested != nullptr && HasRange(nested->txn.front());
-  };
-  return std::ranges::any_of(txn.success, is_range) || std::ranges::any_of(txn.failure, is_range) ||
-         std::ranges::any_of(txn.compares,
-                             [](const kv::Compare& compare) { return !compare.keys.IsSingle(); });
+bool MayReadMuch(const kv::CommandTraits& command) {
+  return command.txn != nullptr || kv::AnyPart(command, [](const kv::OpTraits& op) {
+           return op.walks || op.returns_data || op.rewritten != kv::Rewritten::kNothing;
+         });
 }
 
 // No budget limits the deleted keys that such a command passes, so a trial would not be cheap.
-bool SkipsTrials(const kv::Operation& operation) {
-  const auto* txn = std::get_if<kv::TxnOp>(&operation);
-  return txn != nullptr && kv::HasRangeAtRevision(*txn);
+bool SkipsTrials(const kv::CommandTraits& command) {
+  return kv::AnyPart(command, &kv::OpTraits::WalksOldRevision);
 }
 
 // A change parses its row up to three times: to read it, to merge into it, and for its old index
 // entries. A row that the cache does not know gets only the trial.
-uint64_t FindRowsCost(const kv::TxnOp& txn, kv::KeyCache* keys) {
+uint64_t FindRowsCost(const kv::CommandTraits& command, kv::KeyCache* keys) {
   uint64_t size_bytes = 0;
-  kv::ForEachOperation(txn, [&](const kv::RequestOp& op) {
-    if (!std::holds_alternative<kv::UpdateOp>(op) && !std::holds_alternative<kv::SettleOp>(op))
-      return;
-    const auto head = keys->TryFind(keys->HashOf(kv::FindRowAccess(op)->keys.begin));
+  kv::ForEachPart(command, [&](const kv::OpTraits& part) {
+    if (!part.parses_row) return;
+    const auto head = keys->TryFind(keys->HashOf(part.keys.ToRange().begin));
     if (head.has_value()) size_bytes += head->value_bytes;
   });
   return 3 * kv::kParseCostBytes * size_bytes;
@@ -68,10 +50,10 @@ void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* 
 }  // namespace
 
 void SetFirstBudget(const RequestLimits& limits, kv::KeyCache* keys, kv::Command* command) {
-  if (!MayReadMuch(command->operation)) return;
-  const auto* txn = std::get_if<kv::TxnOp>(&command->operation);
-  const uint64_t rows_bytes = txn == nullptr ? 0 : FindRowsCost(*txn, keys);
-  const bool is_full = SkipsTrials(command->operation) || rows_bytes > SerialTasks::kWholeTurn;
+  const kv::CommandTraits traits = kv::TraitsOfCommand(command->operation);
+  if (!MayReadMuch(traits)) return;
+  const uint64_t rows_bytes = FindRowsCost(traits, keys);
+  const bool is_full = SkipsTrials(traits) || rows_bytes > SerialTasks::kWholeTurn;
   SetBudget(limits, is_full ? UINT64_MAX : std::max(kFirstBudgetBytes, rows_bytes), command);
 }
 
@@ -85,12 +67,11 @@ bool MayHaveHugeReply(const kv::Command& command) {
 }
 
 bool NeedsFirstTurn(const kv::Command& command) {
-  if (SkipsTrials(command.operation) || command.budget_bytes > kFirstBudgetBytes) return true;
-  if (!command.is_trial || command.origin.user.empty()) return false;
+  const kv::CommandTraits traits = kv::TraitsOfCommand(command.operation);
+  if (SkipsTrials(traits) || command.budget_bytes > kFirstBudgetBytes) return true;
   // A user's many walks over ranges add up.
-  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) return HasRange(*txn);
-  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
-  return remove != nullptr && !remove->keys.IsSingle();
+  return command.is_trial && !command.origin.user.empty() &&
+         kv::AnyPart(traits, &kv::OpTraits::walks);
 }
 
 WriteTurn ChooseWriteTurn(const kv::Command& command) {

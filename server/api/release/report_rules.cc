@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "api/releases/records.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "server/api/release/config_reader.h"
 
 namespace keel::server_api {
@@ -38,24 +38,17 @@ Result<std::optional<ReportWrite>> FindReport(const kv::Command& command,
                                               const kv::AuthState& auth) {
   std::optional<ReportWrite> report;
   bool is_valid = true;
-  const auto check = [&](const std::string& key, const kv::PutOp* put) {
-    if (!key.starts_with(releases::kInstancesPrefix) ||
-        auth.CheckKeys(command.origin, {.begin = key}, kv::AuthState::Access::kWrite) ==
-            kv::KvError::kPermissionDenied)
+  kv::ForEachPart(kv::TraitsOfCommand(command.operation), [&](const kv::OpTraits& part) {
+    if (!part.PutsPlainKey() || !part.keys.name().starts_with(releases::kInstancesPrefix)) return;
+    const std::string key(part.keys.name());
+    if (auth.CheckKeys(command.origin, {.begin = key}, kv::AuthState::Access::kWrite) ==
+        kv::KvError::kPermissionDenied)
       return;
     const auto permitted = FindReportPermission(auth, command.origin.user, key);
-    const bool is_small =
-        put != nullptr && !put->lease.IsNone() && key.size() + put->value.size() <= kReportBytesMax;
+    const bool is_small = !part.lease.IsNone() && key.size() + part.value.size() <= kReportBytesMax;
     if (permitted.has_value()) is_valid &= is_small && !report.has_value();
     if (!report.has_value()) report = {.key = key, .permitted = permitted};
-  };
-  if (const auto* put = std::get_if<kv::PutOp>(&command.operation)) check(put->key, put);
-  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) {
-    kv::ForEachOperation(*txn, [&check](const kv::RequestOp& op) {
-      if (const auto* put = std::get_if<kv::PutOp>(&op)) check(put->key, put);
-      if (const auto* add = std::get_if<kv::AddOp>(&op)) check(add->key, nullptr);
-    });
-  }
+  });
   if (is_valid) return report;
   return InvalidArgument(
       "this user may write only reports under __keel/instances/: one in a request, with a lease, "

@@ -9,6 +9,9 @@
 #include "api/keel/releases.pb.h"
 #include "api/releases/records.h"
 #include "base/numbers.h"
+#include "kv/command/traits.h"
+#include "server/api/translate/table_messages.h"
+#include "server/api/translate/translate.h"
 
 namespace keel::server_api {
 
@@ -79,33 +82,36 @@ constexpr std::string_view kArgumentFields[] = {
     "prefix",   "for_ms",   "versions",  "replaces", "read_replica", "token_id"};
 
 RequestClass ClassOfTxn(const api::TxnRequest& txn) {
-  RequestClass found = kReadClass;
-  if (txn.mode() == api::TxnRequest::PREVIEW) return found;
-  for (const auto* branch : {&txn.success(), &txn.failure()}) {
-    for (const api::RequestOp& op : *branch) {
-      const Lane nested = op.has_request_txn() ? ClassOfTxn(op.request_txn()).lane : Lane::kReads;
-      const bool puts = !op.has_request_range() && !op.has_request_query() &&
-                        !op.has_request_delete_range() && !op.has_request_txn();
-      if (puts || nested == Lane::kWrites) return kWriteClass;
-      if (op.has_request_delete_range() || nested == Lane::kUrgent) found = kDeleteClass;
-    }
-  }
-  return found;
+  if (txn.mode() == api::TxnRequest::PREVIEW) return kReadClass;
+  const kv::Effect effect = FindEffect(txn);
+  if (effect == kv::Effect::kNone) return kReadClass;
+  return effect == kv::Effect::kDelete ? kDeleteClass : kWriteClass;
+}
+
+// Returns null if the request has another type.
+template <class Request>
+const Request* CastRequest(const google::protobuf::Message& request) {
+  if (request.GetDescriptor() != Request::descriptor()) return nullptr;
+  return static_cast<const Request*>(&request);
+}
+
+void ReadDeclaredKeys(const kv::Operation& operation, RequestSummary* summary) {
+  kv::ForEachPart(kv::TraitsOfCommand(operation), [summary](const kv::OpTraits& part) {
+    summary->keys.push_back(
+        {.keys = part.keys.ToRange(), .reads = part.reads, .writes = part.Writes()});
+  });
+}
+
+// The translation empties the request, so it gets a copy. An invalid one touches no key.
+void ReadTxnKeys(api::TxnRequest copy, RequestSummary* summary) {
+  if (Result<kv::TxnOp> txn = ToTxn(&copy); txn.ok()) ReadDeclaredKeys(*std::move(txn), summary);
 }
 
 // A lock, an election, a table and a queue keep their keys below their names.
 bool NamesPrefix(const Field& field) {
   if (field.file() == api::Table::descriptor()->file())
-    return field.name() == "name" || field.name() == "table" || field.name() == "queue";
+    return field.name() == "name" || field.name() == "queue";
   return field.name() == "name" && field.type() == Field::TYPE_BYTES;
-}
-
-kv::KeyRange FindNamedKeys(const google::protobuf::Message& request, const Field& name) {
-  const google::protobuf::Reflection& read = *request.GetReflection();
-  const std::string prefix = read.GetString(request, &name) + "/";
-  const Field* const id = request.GetDescriptor()->FindFieldByName("id");
-  const std::string row = id == nullptr ? "" : read.GetString(request, id);
-  return row.empty() ? kv::PrefixRange(prefix) : kv::KeyRange{.begin = prefix + row};
 }
 
 std::string ArgumentText(const google::protobuf::Message& message, const Field* field) {
@@ -197,23 +203,20 @@ bool KeyAccess::Touches(std::string_view prefix) const {
 }
 
 void RequestSummary::Read(const google::protobuf::Message& request) {
+  if (const auto* txn = CastRequest<api::TxnRequest>(request)) return ReadTxnKeys(*txn, this);
+  if (const auto* create = CastRequest<api::CreateTableRequest>(request))
+    return ReadDeclaredKeys(ToTableOp(*create), this);
+  if (const auto* drop = CastRequest<api::DropTableRequest>(request))
+    return ReadDeclaredKeys(ToTableOp(*drop), this);
+  if (const auto* step = CastRequest<api::ReleaseStepRequest>(request))
+    return ReadReleaseStep(*step, this);
+  if (const auto* describe = CastRequest<api::DescribeReleaseRequest>(request))
+    return ReadReleaseDescription(*describe, this);
   const google::protobuf::Descriptor& type = *request.GetDescriptor();
-  if (&type == api::ReleaseStepRequest::descriptor())
-    return ReadReleaseStep(static_cast<const api::ReleaseStepRequest&>(request), this);
-  if (&type == api::DescribeReleaseRequest::descriptor())
-    return ReadReleaseDescription(static_cast<const api::DescribeReleaseRequest&>(request), this);
   const google::protobuf::Reflection& read = *request.GetReflection();
   const bool is_admin = request_class.kind == RequestKind::kAdmin;
-  const bool is_step = type.file() == api::TxnRequest::descriptor()->file() ||
-                       type.name() == "DeleteRangeRequest" || type.name() == "InsertRequest" ||
-                       type.name() == "UpdateRequest" || type.name() == "EnqueueRequest" ||
-                       type.name() == "SettleRequest";
-  const bool only_reads = (request_class.kind == RequestKind::kRead && !is_step) ||
-                          type.name() == "RangeRequest" || type.name() == "Compare" ||
-                          type.name() == "QueryRequest";
-  KeyAccess access{.reads = only_reads || type.name() == "AddRequest" ||
-                            type.name() == "UpdateRequest" || type.name() == "ClaimRequest",
-                   .writes = !only_reads && !is_admin};
+  KeyAccess access{.reads = request_class.kind == RequestKind::kRead,
+                   .writes = request_class.kind == RequestKind::kWrite};
   bool has_key = false;
   for (int i = 0; i < type.field_count(); ++i) {
     const Field* const field = type.field(i);
@@ -230,7 +233,8 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       const Field* const end = type.FindFieldByName("range_end");
       if (end != nullptr) access.keys.end = read.GetString(request, end);
     } else if (NamesPrefix(*field)) {
-      if (!std::exchange(has_key, true)) access.keys = FindNamedKeys(request, *field);
+      if (!std::exchange(has_key, true))
+        access.keys = kv::PrefixRange(read.GetString(request, field) + "/");
     } else if (name == "new_value") {
       // A wrong address of an archive may contain credentials.
       const std::string text = read.GetString(request, field);

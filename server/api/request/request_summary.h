@@ -1,7 +1,8 @@
 // Describes what a request does, for admission, rate limits and the audit log.
 //
-// Keys and arguments are found by the names of the Protobuf fields, so a new method needs no code
-// here. A summary never contains values, passwords or tokens. Pure functions; any thread.
+// The keys of a transaction or a table come from the declarations in kv/command/traits.h. Other
+// keys and all arguments are found by the names of the Protobuf fields, so a new method needs no
+// code here. A summary never contains values, passwords or tokens. Pure functions; any thread.
 #pragma once
 
 #include <cstddef>

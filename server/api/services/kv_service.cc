@@ -10,6 +10,7 @@
 #include "api/keel/kv.pb.h"
 #include "kv/auth/authorise.h"
 #include "kv/command/range.h"
+#include "kv/command/traits.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "kv/read/read_txn.h"
@@ -134,23 +135,12 @@ void RangeStream(const PartsPtr& parts, pb::RangeRequest& message, const Caller&
 
 // ---- changes ----
 
-// Returns the first key of a transaction, which identifies the transaction in the log.
-std::string_view KeyOf(const api::TxnRequest& message) {
-  if (message.compare_size() > 0) return message.compare(0).key();
-  if (message.success_size() == 0) return {};
-  const api::RequestOp& op = message.success(0);
-  if (op.has_request_put()) return op.request_put().key();
-  if (op.has_request_add()) return op.request_add().key();
-  if (op.has_request_insert()) return op.request_insert().table();
-  if (op.has_request_update()) return op.request_update().table();
-  if (op.has_request_query()) {
-    return op.request_query().table().empty() ? op.request_query().key()
-                                              : op.request_query().table();
-  }
-  if (op.has_request_enqueue()) return op.request_enqueue().queue();
-  if (op.has_request_settle()) return op.request_settle().queue();
-  if (op.has_request_delete_range()) return op.request_delete_range().key();
-  return op.has_request_range() ? op.request_range().key() : std::string_view();
+// Returns the first key or table of a transaction, which identifies the transaction in the log.
+std::string_view KeyOf(const kv::TxnOp& txn) {
+  if (!txn.compares.empty()) return txn.compares.front().keys.begin;
+  if (txn.success.empty()) return {};
+  const kv::NamedKeys keys = kv::TraitsOfOp(txn.success.front()).keys;
+  return keys.IsInTable() ? keys.table() : keys.name();
 }
 
 void Put(const PartsPtr& parts, pb::PutRequest& message, const Caller& caller, const Reply& reply) {
@@ -340,9 +330,9 @@ void AnswerSmallTxn(const PartsPtr& parts, TxnService service, const kv::ReadVie
 template <TxnService kService>
 void Txn(const PartsPtr& parts, api::TxnRequest& message, const Caller& caller,
          const Reply& reply) {
-  reply.trace()->SetKey(KeyOf(message));
   Result<kv::TxnOp> txn = ToTxn(&message);
   if (!txn.ok()) return reply.Fail(txn.status());
+  reply.trace()->SetKey(KeyOf(*txn));
   const kv::TxnReadSummary reads = kv::SummarizeReads(*txn);
   // In a session, a few gets are a command too, so that a retry gets the reply of the first
   // attempt. Other reads never are: a user who may only read could delay all writes with them.

@@ -4,10 +4,9 @@
 #include <memory>
 #include <string>
 #include <utility>
-#include <variant>
 
 #include "kv/auth/authorise.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/command/validate.h"
 #include "server/api/limits/write_budget.h"
 #include "server/api/release/report_rules.h"
@@ -32,21 +31,11 @@ Status AuthoriseIfLarge(const ApiContext& context, const Proposal& proposal) {
   return StatusOf(refused);
 }
 
-// Returns the alternative of kv::OutcomeValue that the handler of the operation expects.
-size_t AnswerKindOf(const kv::Operation& operation) {
-  kv::OutcomeValue answer;
-  if (std::holds_alternative<kv::PutOp>(operation)) answer = kv::PutResult();
-  if (std::holds_alternative<kv::DeleteRangeOp>(operation)) answer = kv::DeleteRangeResult();
-  if (std::holds_alternative<kv::TxnOp>(operation)) answer = kv::TxnResult();
-  if (std::holds_alternative<kv::LeaseGrantOp>(operation)) answer = kv::LeaseResult();
-  return answer.index();
-}
-
 // In a session, the client may have used the sequence number for another kind of request before.
 ProposeDone RefuseOtherAnswers(const kv::Operation& operation, ProposeDone done) {
-  return [kind = AnswerKindOf(operation),
+  return [is_answer = kv::TraitsOfCommand(operation).is_answer,
           done = std::move(done)](Result<node::Applied> applied) mutable {
-    if (applied.ok() && applied->outcome.answer.index() != kind) {
+    if (applied.ok() && !is_answer(applied->outcome.answer)) {
       return std::move(done)(StatusOf(ApiError::kBadSession));
     }
     std::move(done)(std::move(applied));
@@ -84,7 +73,9 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
 }
 
 void Proposer::Authorise(const ProposalPtr& shared, ProposeDone done) {
-  if (!kv::CountsFromNow(shared->command.operation) && AuthoriseIfLarge(*context_, *shared).ok())
+  const bool counts_from_now =
+      kv::AnyPart(kv::TraitsOfCommand(shared->command.operation), &kv::OpTraits::counts_from_now);
+  if (!counts_from_now && AuthoriseIfLarge(*context_, *shared).ok())
     return Send(shared, std::move(done));
   // A linearizable read comes before a refusal, because this member may not know the newest
   // permissions. It also comes before a TTL: a leader whose machine was suspended has a slow time,

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "kv/auth/authorise.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "server/api/release/release_rules.h"
 #include "server/api/scan/scan.h"
 #include "server/api/services/add_services.h"
@@ -123,7 +123,7 @@ void ContinueStep(const std::shared_ptr<RunningStep>& step) {
   if (!txn.has_value()) return step->reply.Send(step->plan.response);
   if (!step->reply.IsWanted()) return step->reply.Fail(Cancelled("the client has left"));
   // A step that only deletes keys frees space, and an abort must pass under overload.
-  const bool only_deletes = !kv::Puts(*txn);
+  const bool only_deletes = !kv::AnyPart(*txn, &kv::OpTraits::Puts);
   step->parts->proposer.Propose(
       {.command = {step->origin, *std::move(txn)}, .essential = only_deletes, .reply = step->reply},
       [step, is_precheck](const Result<node::Applied>& applied) {

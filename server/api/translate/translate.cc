@@ -1,9 +1,11 @@
 #include "server/api/translate/translate.h"
 
+#include <algorithm>
 #include <limits>
 #include <utility>
 #include <vector>
 
+#include "base/match_variant.h"
 #include "server/api/translate/errors.h"
 #include "server/api/translate/table_messages.h"
 
@@ -51,6 +53,10 @@ kv::AddOp ToAdd(api::AddRequest* from) {
   if (from->has_max()) to.max = from->max();
   return to;
 }
+
+// A new operation of the API must not compile until both of these functions have its case.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic error "-Wswitch-enum"
 
 // Builds each operation in its place, because moving the variant is expensive.
 Status ToRequestOps(google::protobuf::RepeatedPtrField<api::RequestOp>* from,
@@ -107,6 +113,38 @@ Status ToRequestOps(google::protobuf::RepeatedPtrField<api::RequestOp>* from,
   }
   return {};
 }
+
+// The effect of an operation does not depend on its fields, so an empty one tells it.
+kv::Effect EffectOf(const api::RequestOp& op) {
+  switch (op.request_case()) {
+    case api::RequestOp::kRequestRange:
+      return kv::TraitsOfOp(kv::RangeRequest()).effect;
+    case api::RequestOp::kRequestPut:
+      return kv::TraitsOfOp(kv::PutOp()).effect;
+    case api::RequestOp::kRequestAdd:
+      return kv::TraitsOfOp(kv::AddOp()).effect;
+    case api::RequestOp::kRequestDeleteRange:
+      return kv::TraitsOfOp(kv::DeleteRangeOp()).effect;
+    case api::RequestOp::kRequestTxn:
+      return FindEffect(op.request_txn());
+    case api::RequestOp::kRequestInsert:
+    case api::RequestOp::kRequestEnqueue:
+      return kv::TraitsOfOp(kv::InsertOp()).effect;
+    case api::RequestOp::kRequestUpdate:
+      return kv::TraitsOfOp(kv::UpdateOp()).effect;
+    case api::RequestOp::kRequestQuery:
+      return kv::TraitsOfOp(kv::QueryOp()).effect;
+    case api::RequestOp::kRequestClaim:
+      return kv::TraitsOfOp(kv::ClaimOp()).effect;
+    case api::RequestOp::kRequestSettle:
+      return kv::TraitsOfOp(kv::SettleOp()).effect;
+    case api::RequestOp::REQUEST_NOT_SET:
+      break;
+  }
+  return kv::Effect::kNone;
+}
+
+#pragma GCC diagnostic pop
 
 // Sets the number of a comparison. The store's numbers are never negative, so a comparison with a
 // negative number has the same result for every key. It is replaced by one that is always true or
@@ -171,13 +209,10 @@ RangeKinds KindsIn(const api::TxnRequest& txn) {
   RangeKinds kinds;
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
     for (const api::RequestOp& op : *branch) {
-      RangeKinds more;
-      if (op.has_request_txn()) more = KindsIn(op.request_txn());
-      if (op.has_request_query()) more.linearizable = true;
-      if (op.has_request_range()) {
-        more.serializable = op.request_range().serializable();
-        more.linearizable = !more.serializable;
-      }
+      // Only a range can ask for an old state.
+      const bool is_serializable = op.request_range().serializable();
+      const RangeKinds more = op.has_request_txn() ? KindsIn(op.request_txn())
+                                                   : RangeKinds{is_serializable, !is_serializable};
       kinds.serializable = kinds.serializable || more.serializable;
       kinds.linearizable = kinds.linearizable || more.linearizable;
     }
@@ -185,28 +220,17 @@ RangeKinds KindsIn(const api::TxnRequest& txn) {
   return kinds;
 }
 
-// Returns false for deletes and nested transactions.
+// Returns whether the operation has changed a key.
 bool IsChange(const kv::OpResult& result) {
-  if (const auto* claim = std::get_if<kv::ClaimResult>(&result)) return claim->number != 0;
-  return std::holds_alternative<kv::PutResult>(result) ||
-         std::holds_alternative<kv::AddResult>(result) ||
-         std::holds_alternative<kv::InsertResult>(result) ||
-         std::holds_alternative<kv::UpdateResult>(result) ||
-         std::holds_alternative<kv::SettleResult>(result);
-}
-
-// Returns whether the transaction has changed a key.
-bool Changed(const kv::TxnResult& txn) {
-  for (const kv::OpResult& result : txn.results) {
-    if (IsChange(result)) return true;
-    if (const auto* deleted = std::get_if<kv::DeleteRangeResult>(&result)) {
-      if (deleted->deleted > 0) return true;
-    }
-    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&result)) {
-      if (Changed(nested->txn.front())) return true;
-    }
-  }
-  return false;
+  return MatchVariant<bool>(
+      result, [](const OneOfTypes<kv::RangeResult, kv::QueryResult> auto&) { return false; },
+      [](const OneOfTypes<kv::PutResult, kv::AddResult, kv::InsertResult, kv::UpdateResult,
+                          kv::SettleResult> auto&) { return true; },
+      [](const kv::DeleteRangeResult& remove) { return remove.deleted > 0; },
+      [](const kv::ClaimResult& claim) { return claim.number != 0; },
+      [](const kv::NestedTxnResult& nested) {
+        return std::ranges::any_of(nested.txn.front().results, IsChange);
+      });
 }
 
 // `*now` is the revision that the next operation sees.
@@ -256,7 +280,6 @@ struct OpWriter {
     to->mutable_response_settle()->set_is_dead(result.is_dead);
   }
   void operator()(kv::DeleteRangeResult& result) const {
-    if (result.deleted > 0) *now = after;
     pb::DeleteRangeResponse* response = to->mutable_response_delete_range();
     Write(std::move(result), response);
     response->mutable_header()->set_revision(Signed(now->value()));
@@ -271,7 +294,8 @@ struct OpWriter {
 void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, api::TxnResponse* to) {
   to->set_succeeded(from.succeeded);
   for (kv::OpResult& result : from.results) {
-    if (IsChange(result)) *now = after;
+    // The first operations of a nested transaction may still see the old revision.
+    if (!std::holds_alternative<kv::NestedTxnResult>(result) && IsChange(result)) *now = after;
     std::visit(OpWriter{after, now, to->add_responses()}, result);
   }
 }
@@ -303,6 +327,17 @@ kv::PutOp ToPut(pb::PutRequest* from) { return ToPlainPut(from); }
 kv::DeleteRangeOp ToDeleteRange(pb::DeleteRangeRequest* from) {
   return {.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())},
           .prev_kv = from->prev_kv()};
+}
+
+kv::Effect FindEffect(const api::TxnRequest& txn) {
+  kv::Effect greatest = kv::Effect::kNone;
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const api::RequestOp& op : *branch) {
+      greatest = std::max(greatest, EffectOf(op));
+      if (greatest == kv::Effect::kPut) return greatest;
+    }
+  }
+  return greatest;
 }
 
 bool IsSerializable(const api::TxnRequest& txn) {
@@ -351,7 +386,7 @@ void Write(kv::DeleteRangeResult&& from, pb::DeleteRangeResponse* to) {
 }
 
 void Write(kv::TxnResult&& from, Revision after, api::TxnResponse* to) {
-  Revision now = Changed(from) ? after.Prev() : after;
+  Revision now = std::ranges::any_of(from.results, IsChange) ? after.Prev() : after;
   WriteOps(std::move(from), after, &now, to);
 }
 

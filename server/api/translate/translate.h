@@ -8,6 +8,7 @@
 #include "base/result.h"
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
+#include "kv/command/traits.h"
 
 namespace keel::server_api {
 
@@ -16,6 +17,8 @@ namespace keel::server_api {
 [[nodiscard]] kv::DeleteRangeOp ToDeleteRange(etcdserverpb::DeleteRangeRequest* from);
 // Keel's messages for transactions extend those of etcd, so they also stand for them.
 [[nodiscard]] Result<kv::TxnOp> ToTxn(api::TxnRequest* from);
+// Returns the greatest effect of any operation, without the cost of translating them.
+[[nodiscard]] kv::Effect FindEffect(const api::TxnRequest& txn);
 // Returns whether a read-only transaction may be answered from an old state: it has at least one
 // range, and all its ranges are serializable.
 [[nodiscard]] bool IsSerializable(const api::TxnRequest& txn);

@@ -9,6 +9,7 @@
 #include "base/numbers.h"
 #include "base/timestamp.h"
 #include "kv/command/command.h"
+#include "kv/command/traits.h"
 #include "raft/types.h"
 #include "server/backup/archive/archive_reader.h"
 #include "server/node/messages/envelope.h"
@@ -22,14 +23,7 @@ uint64_t RevisionsAtMost(const backup::ArchivedEntry& entry) {
   const auto envelope = node::DecodeEnvelope(entry.payload);
   if (!envelope.has_value()) return 0;
   const auto command = kv::DecodeCommand(envelope->command);
-  if (!command.has_value()) return 0;
-  // These two can create any number.
-  if (std::holds_alternative<kv::CopyOp>(command->operation) ||
-      std::holds_alternative<kv::PromoteOp>(command->operation)) {
-    return INT64_MAX;
-  }
-  const auto* revoke = std::get_if<kv::LeaseRevokeOp>(&command->operation);
-  return revoke == nullptr ? 1 : revoke->ids.size();
+  return command.has_value() ? kv::TraitsOfCommand(command->operation).revisions_max : 0;
 }
 
 void AddTime(Index index, const kv::TimeStamp& stamp, backup::TimeRecord* times) {

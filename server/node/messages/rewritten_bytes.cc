@@ -2,9 +2,8 @@
 
 #include <algorithm>
 #include <string_view>
-#include <variant>
 
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "kv/session/session_table.h"
 #include "kv/table/table.h"
 
@@ -25,49 +24,26 @@ bool MayBeRow(std::string_view value) {
   return first != std::string_view::npos && value[first] == '{';
 }
 
-// This leaves out puts.
-bool ReturnsData(const kv::RequestOp& op) {
-  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return remove->prev_kv;
-  if (const auto* update = std::get_if<kv::UpdateOp>(&op)) return update->returns_row;
-  if (const auto* query = std::get_if<kv::QueryOp>(&op)) return !query->is_check;
-  return std::holds_alternative<kv::RangeRequest>(op);
-}
-
 }  // namespace
 
 uint64_t RewrittenBytesMax(const kv::Command& command) {
-  const auto* table = std::get_if<kv::TableOp>(&command.operation);
-  // An index entry is about as large as the parts of its row that it repeats. A definition makes
-  // the first step itself.
-  if (table != nullptr && table->action != kv::TableAction::kDrop) {
-    return kCopiesOfIndexEntry * kv::kTableStepBytes;
-  }
+  const kv::CommandTraits traits = kv::TraitsOfCommand(command.operation);
+  // An index entry is about as large as the parts of its row that it repeats.
+  if (traits.builds_index) return kCopiesOfIndexEntry * kv::kTableStepBytes;
   constexpr uint64_t kValueBytesMax = uint64_t{16} << 20;
   uint64_t values = 0;
   uint64_t rows = 0;
   uint64_t index_bytes = 0;
   bool returns_data = false;
-  const auto count_put = [&](const kv::PutOp* put) {
-    if (put == nullptr) return;
-    values += put->ignore_value ? 1 : 0;
-    returns_data |= put->prev_kv;
-    if (MayBeRow(put->value)) index_bytes += IndexBytesMax(put->key.size(), put->value.size());
-  };
-  count_put(std::get_if<kv::PutOp>(&command.operation));
-  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation)) {
-    returns_data = remove->prev_kv;
-  }
-  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) {
-    kv::ForEachOperation(*txn, [&](const kv::RequestOp& op) {
-      returns_data |= ReturnsData(op);
-      count_put(std::get_if<kv::PutOp>(&op));
-      if (const auto* insert = std::get_if<kv::InsertOp>(&op))
-        index_bytes += IndexBytesMax(insert->id.size(), insert->value.size());
-      const auto* update = std::get_if<kv::UpdateOp>(&op);
-      if (update != nullptr) index_bytes += IndexBytesMax(update->id.size(), kv::kRowBytesMax);
-      if (update != nullptr || kv::RewritesTask(op)) ++rows;
-    });
-  }
+  kv::ForEachPart(traits, [&](const kv::OpTraits& part) {
+    const bool rewrites_row = part.rewritten == kv::Rewritten::kRow;
+    values += part.rewritten == kv::Rewritten::kValue ? 1 : 0;
+    rows += rewrites_row ? 1 : 0;
+    returns_data |= part.returns_data;
+    if (!part.Puts() || (!part.keys.IsInTable() && !MayBeRow(part.value))) return;
+    index_bytes +=
+        IndexBytesMax(part.keys.name().size(), rewrites_row ? kv::kRowBytesMax : part.value.size());
+  });
   // The command pays for each new index entry, and for each value that it reads.
   const uint64_t budget_bytes = command.budget_bytes == 0 ? UINT64_MAX : command.budget_bytes;
   const bool stores_reply = returns_data && !command.origin.session.IsNone();

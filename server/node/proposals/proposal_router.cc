@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "server/node/messages/envelope.h"
 
 namespace keel::node {
@@ -15,16 +15,10 @@ constexpr uint64_t kRefusedRetryMs = 20;
 // An entry is larger than its command by at most this, because of the envelope.
 constexpr size_t kEnvelopeRoomBytes = 64;
 
-// Returns false for the cluster's own commands, and for those that an operator needs to log in and
-// to change the members.
 bool MustSurvive(const kv::Command& command) {
-  const kv::Operation& op = command.operation;
   if (command.origin.IsCluster()) return false;
-  if (const auto* auth = std::get_if<kv::AuthOp>(&op)) return !auth->IsAlwaysAccepted();
-  if (std::holds_alternative<kv::SetupOp>(op)) return false;
-  if (std::holds_alternative<kv::TxnOp>(op)) return kv::WritesKeys(op);
-  return !std::holds_alternative<kv::SessionOpenOp>(op) &&
-         !std::holds_alternative<kv::SessionCloseOp>(op);
+  const kv::CommandTraits traits = kv::TraitsOfCommand(command.operation);
+  return !traits.is_expendable || kv::AnyPart(traits, &kv::OpTraits::Writes);
 }
 
 bool IsOfCluster(const Proposal& proposal) {
@@ -109,7 +103,8 @@ Rejection ProposalRouter::Check(const Forward::Item& item) {
   const Rejection rejection = gate_.Check(item.command.view(), options_.cluster_version());
   if (rejection != Rejection::kNone) return rejection;
   const auto decode = [&item] { return *kv::DecodeCommand(item.command.view()); };
-  if (!options_.is_time_confirmed() && kv::CountsFromNow(decode().operation))
+  if (!options_.is_time_confirmed() &&
+      kv::AnyPart(kv::TraitsOfCommand(decode().operation), &kv::OpTraits::counts_from_now))
     return Rejection::kTimeUnknown;
   if (options_.awaits_second_voter() && MustSurvive(decode())) return Rejection::kOneDisk;
   if (space_.TakeCredit(item.command.size(), gate_.rewritten_bytes())) return Rejection::kNone;

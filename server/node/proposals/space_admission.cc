@@ -2,9 +2,8 @@
 
 #include <algorithm>
 #include <utility>
-#include <variant>
 
-#include "kv/command/txn.h"
+#include "kv/command/traits.h"
 #include "raft/quorum.h"
 
 namespace keel::node {
@@ -30,23 +29,16 @@ constexpr uint64_t kRestartMs = 10'000;
 // A handover that fails stops the writes for an election timeout.
 constexpr uint64_t kTimeoutsBetweenHandovers = 3;
 
-bool IsRefusedByAlarm(const kv::Operation& operation) {
-  if (const auto* txn = std::get_if<kv::TxnOp>(&operation)) return kv::Puts(*txn);
-  return std::holds_alternative<kv::PutOp>(operation) ||
-         std::holds_alternative<kv::LeaseGrantOp>(operation);
+bool IsRefusedByAlarm(const kv::CommandTraits& command) {
+  return command.growth == kv::Growth::kRefusedWhenFull ||
+         kv::AnyPart(command, &kv::OpTraits::Puts);
 }
 
-// Returns whether repeating the operation can make the store grow without a limit.
-bool StoresData(const kv::Operation& operation, uint64_t rewritten_bytes, bool has_alarm) {
-  if (const auto* auth = std::get_if<kv::AuthOp>(&operation)) {
-    return auth->action == kv::AuthAction::kUserAdd || auth->action == kv::AuthAction::kRoleAdd ||
-           auth->action == kv::AuthAction::kRoleGrantPermission;
-  }
-  // Under the alarm, a standby copies only deletes, no index is built, and sessions keep only small
-  // replies.
-  const bool stores_without_alarm =
-      std::holds_alternative<kv::CopyOp>(operation) || rewritten_bytes != 0;
-  return IsRefusedByAlarm(operation) || (stores_without_alarm && !has_alarm);
+// Returns whether repeating the command can make the store grow without a limit.
+bool StoresData(const kv::CommandTraits& command, uint64_t rewritten_bytes, bool has_alarm) {
+  if (command.growth == kv::Growth::kAlsoWhenFull || IsRefusedByAlarm(command)) return true;
+  // Under the alarm, no index is built, and sessions keep only small replies.
+  return !has_alarm && (command.growth == kv::Growth::kPausedWhenFull || rewritten_bytes != 0);
 }
 
 // Returns whether a snapshot of the leader's store fits beside the member's own.
@@ -288,10 +280,12 @@ void SpaceAdmission::OnStep(Index last) {
 
 Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_bytes) {
   const uint64_t rewritten_bytes = RewrittenBytesMax(command);
-  const bool stores_data = StoresData(command.operation, rewritten_bytes, has_alarm_);
+  const kv::CommandTraits traits = kv::TraitsOfCommand(command.operation);
+  const bool stores_data = StoresData(traits, rewritten_bytes, has_alarm_);
   // Workers must drain a queue that has filled the disk, but each claim writes its task again.
-  const auto* const txn = std::get_if<kv::TxnOp>(&command.operation);
-  const bool rewrites_tasks = txn != nullptr && !stores_data && kv::RewritesTasks(*txn);
+  const bool rewrites_tasks = !stores_data && kv::AnyPart(traits, [](const kv::OpTraits& part) {
+    return part.rewritten != kv::Rewritten::kNothing;
+  });
   if (rewrites_tasks && unlogged_rewritten_bytes_ + rewritten_bytes > task_room_bytes_) {
     return Rejection::kShortOfSpace;
   }
@@ -304,8 +298,7 @@ Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_
   // Only the log can tell whether an earlier attempt in a session has taken effect. Under the alarm
   // such a write stores nothing, so it may have what the deletes leave over.
   const bool has_session = !command.origin.session.IsNone();
-  const bool may_ask_log = has_session && has_alarm_ && is_small &&
-                           IsRefusedByAlarm(command.operation) &&
+  const bool may_ask_log = has_session && has_alarm_ && is_small && IsRefusedByAlarm(traits) &&
                            reserve_credit_bytes_ - cost_bytes >= kReserveCommandBytesMax / 2;
   // Large commands make no debt, so a flood of them cannot keep out an operator's small delete.
   const bool is_paid = reserve_credit_bytes_ >= (cost_bytes > 1'024 ? cost_bytes : 0);

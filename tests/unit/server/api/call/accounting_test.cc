@@ -3,6 +3,7 @@
 
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "api/keel/tables.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
 #include "tests/unit/server/api/keel_txn.h"
 #include "tests/unit/server/api/services/auth_fixture.h"
@@ -99,6 +100,16 @@ TEST_F(AuditTest, AnAddReadsAndWritesItsKey) {
   EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(order)),
               HasSubstr(R"([{"key":"a/n","access":"readwrite"},{"key":"a/w/7","access":"write"})"));
   EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(AddText("a/secret/n", ""))), HasSubstr("readwrite"));
+}
+
+TEST_F(AuditTest, ShowsTheKeysAndTheAccessThatNeedPermission) {
+  const std::string finish = "success { request_settle { queue: 'a/secret' number: 7 } }";
+  EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(finish)),
+              HasSubstr(R"([{"key":"a/secret/00000000000000000007","access":"readwrite"}])"));
+  api::CreateTableRequest create;
+  create.set_name("a/secret");
+  EXPECT_THAT(LinesOf("/keel.api.Tables/Create", create),
+              HasSubstr(R"([{"key":"a/secret/","range_end":"a/secret0","access":"readwrite"}])"));
 }
 
 TEST_F(AuditTest, ACrossedBoundDoesNotShowTheCounter) {

@@ -5,7 +5,9 @@
 // a time uses a cursor, and its source must outlive it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
@@ -63,8 +65,13 @@ class KeyCursor {
 
 struct CountedKeys {
   uint64_t count = 0;
-  std::vector<KeyRange> rest;  // the parts of the range that the caller must count itself
+  std::vector<KeyRange> rest;  // the parts of the range that the caller must count, in order
   uint64_t cost_bytes = 0;     // of `count`, in the budget of a command
+
+  [[nodiscard]] bool IsInRest(std::string_view key) const {
+    const auto after = std::ranges::upper_bound(rest, key, std::less<>(), &KeyRange::begin);
+    return after != rest.begin() && std::prev(after)->Contains(key);
+  }
 };
 
 class KeySource {

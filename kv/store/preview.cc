@@ -57,7 +57,9 @@ Status Preview::PlanNext() {
     result_.results.push_back(std::move(result));
     return {};
   }
-  if (query_ == nullptr) query_ = applier_.rows().BeginQuery(*query);
+  if (query_ == nullptr) {
+    KEEL_ASSIGN_OR_RETURN(query_, applier_.rows().BeginQuery(*query));
+  }
   KEEL_RETURN_IF_ERROR(applier_.rows().StepQuery(*query, query_.get()));
   if (query_->done()) result_.results.emplace_back(std::exchange(query_, nullptr)->TakeResult());
   return {};

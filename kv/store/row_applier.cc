@@ -169,19 +169,24 @@ Result<OpResult> RowApplier::Plan(const QueryOp& op) {
            op.table);
     return OpResult();
   }
-  const std::unique_ptr<QueryReader> reader = BeginQuery(op);
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<QueryReader> reader, BeginQuery(op));
   while (!reader->done() && !plan_.IsOverBudget())
     KEEL_RETURN_IF_ERROR(StepQuery(op, reader.get()));
   return OpResult(op.is_check ? QueryResult() : reader->TakeResult());
 }
 
-std::unique_ptr<QueryReader> RowApplier::BeginQuery(const QueryOp& op) {
+Result<std::unique_ptr<QueryReader>> RowApplier::BeginQuery(const QueryOp& op) {
   // A single key may be a pending one.
   if (!op.range().IsSingle() && !plan_.keys().ChangesAnyOf(op.range()))
     return std::make_unique<QueryReader>(plan_.keys(), op, OwnWrites{&inserts_});
   if (!op.table.empty()) PlanProvisionalEntries();
   const auto changes = [this](std::string_view key) { return plan_.keys().Changes(key); };
-  return std::make_unique<QueryReader>(plan_.keys(), op, OwnWrites{&inserts_, changes});
+  OwnWrites own{&inserts_, changes, &own_entries_};
+  if (op.count_only && (!op.equal.empty() || !op.order_by.empty() || !op.references.empty())) {
+    KEEL_RETURN_IF_ERROR(FindStoredEntries());
+    if (deleted_ranges_.Overlaps(op.range())) own.entries = nullptr;
+  }
+  return std::make_unique<QueryReader>(plan_.keys(), op, std::move(own));
 }
 
 Status RowApplier::StepQuery(const QueryOp& op, QueryReader* reader) {
@@ -284,8 +289,39 @@ void RowApplier::PlanProvisionalEntries() {
     for (const std::string& entry : entries) {
       plan_.Charge(kKeyCostBytes + entry.size());
       keys.PlanPut(plan_.Keep({.key = entry}));
+      own_entries_.insert(entry);
     }
   }
+}
+
+Status RowApplier::FindStoredEntries() {
+  while (searched_changes_ < plan_.changes().size() && !plan_.IsOverBudget()) {
+    const WritePlan::Change& change = plan_.changes()[searched_changes_++];
+    if (const auto* const put = std::get_if<const PutOp*>(&change)) {
+      KEEL_RETURN_IF_ERROR(FindStoredEntriesOf((*put)->key));
+      continue;
+    }
+    for (const KeyRange& part : std::get<std::vector<KeyRange>>(change)) {
+      if (part.IsSingle()) {
+        KEEL_RETURN_IF_ERROR(FindStoredEntriesOf(part.begin));
+      } else {
+        deleted_ranges_.Add(part);
+      }
+    }
+  }
+  return {};
+}
+
+Status RowApplier::FindStoredEntriesOf(const std::string& key) {
+  const Table* const table = parts_.tables->FindIndexedOf(key);
+  if (table == nullptr || !searched_rows_.insert(key).second) return {};
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, plan_.keys().FindStored(key));
+  if (head.has_value()) plan_.Charge(kKeyCostBytes + kParseCostBytes * head->value_bytes);
+  if (!head.has_value() || plan_.IsOverBudget()) return {};
+  KEEL_ASSIGN_OR_RETURN(const std::string value, plan_.keys().ValueAt(key, head->mod));
+  for (std::string& entry : table->EntriesOf({.key = key, .value = value}))
+    own_entries_.insert(std::move(entry));
+  return {};
 }
 
 Status RowApplier::PlanEntriesOf(const Table& table, const PutOp& put) {

@@ -36,7 +36,7 @@ class RowApplier {
   [[nodiscard]] Result<OpResult> Plan(const ClaimOp& op);
   [[nodiscard]] Result<OpResult> Plan(const SettleOp& op);
   // These two plan a query in parts. The second requires that the reader is not done.
-  [[nodiscard]] std::unique_ptr<QueryReader> BeginQuery(const QueryOp& op);
+  [[nodiscard]] Result<std::unique_ptr<QueryReader>> BeginQuery(const QueryOp& op);
   Status StepQuery(const QueryOp& op, QueryReader* reader);
   // Returns whether a query has lacked the digest that it should check.
   [[nodiscard]] bool has_conflict() const { return has_conflict_; }
@@ -71,6 +71,8 @@ class RowApplier {
                                                          const std::string& key);
 
   void PlanProvisionalEntries();
+  Status FindStoredEntries();
+  Status FindStoredEntriesOf(const std::string& key);
   Status PlanEntriesOf(const Table& table, const PutOp& put);
   Status CheckUnique(const std::string& key, const NewEntry& entry);
 
@@ -80,6 +82,11 @@ class RowApplier {
   // Queries need entries for the rows of the first `provisional_changes_` changes.
   std::map<std::string_view, std::vector<std::string>> provisional_;
   size_t provisional_changes_ = 0;
+  // A count needs these entries too, and the stored ones of the first `searched_changes_` changes.
+  std::set<std::string> own_entries_;
+  size_t searched_changes_ = 0;
+  std::set<std::string> searched_rows_;
+  KeySet deleted_ranges_;                          // their rows are too many to search
   std::map<std::string, std::string> old_values_;  // saves a second read of a row
   std::map<std::string, NewEntry> added_;
   std::set<std::string, std::less<>> removed_;

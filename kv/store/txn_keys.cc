@@ -189,35 +189,55 @@ std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at, Dire
   return std::make_unique<Cursor>(this, keys, at, direction);
 }
 
-// The members' blocks differ, so the price depends only on the results.
+// Counts the stored keys outside the deleted ranges, and then looks up each key that has changed by
+// itself. The members' blocks differ, so the price depends only on the results.
 Result<CountedKeys> TxnKeys::Count(const KeyRange& keys, Revision at) const {
-  if (at != next_ || pending_ == nullptr) return CountedKeys{.rest = {keys}};
+  if (at != next_) return CountedKeys{.rest = {keys}};
   ++cursors_;
+  KeySet deleted_ranges;
+  std::set<std::string> changed;
+  for (const KeyRange& part : KeySet(deleted_.RemoveFrom(keys)).RemoveFrom(keys)) {
+    if (part.IsSingle() || part.end == part.begin + '\0') {
+      changed.insert(part.begin);
+    } else {
+      deleted_ranges.Add(part);
+    }
+  }
+  for (auto put = puts_.lower_bound(keys.begin); put != puts_.end() && keys.Contains(put->first);
+       ++put) {
+    changed.emplace(put->first);
+  }
   CountedKeys all;
-  const std::vector<KeyRange> parts = deleted_.RemoveFrom(keys);
+  const std::vector<KeyRange> parts = deleted_ranges.RemoveFrom(keys);
   if (!parts.empty()) all.cost_bytes = (parts.size() - 1) * kSearchCostBytes;
-  for (const KeyRange& part : parts) {
-    KEEL_ASSIGN_OR_RETURN(const uint64_t count, CountUndeleted(part));
-    const uint64_t charged = std::min(count, kCountedKeysChargedMax);
-    all.count += count;
-    all.cost_bytes += charged * PassCostBytes({});
-    pending_->CountPassedKeys(charged);
+  for (const KeyRange& part : parts) KEEL_RETURN_IF_ERROR(CountStored(part, &all));
+  for (const std::string& key : changed) {
+    if (all.IsInRest(key)) continue;
+    all.cost_bytes += kKeyCostBytes;
+    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, FindStored(key));
+    if (!IsDeleted(key)) ++all.count;
+    if (old.has_value() && !deleted_ranges.Covers({.begin = key})) --all.count;
   }
   return all;
 }
 
-Result<uint64_t> TxnKeys::CountUndeleted(const KeyRange& keys) const {
-  KEEL_ASSIGN_OR_RETURN(uint64_t count, pending_->key_map().Count(keys));
-  for (const EventView& event : pending_->earlier_events()) {
-    if (!keys.Contains(event.kv.key)) continue;
-    count += (event.kind == EventKind::kPut ? 1 : 0) - (event.previous.IsNone() ? 0 : 1);
+Status TxnKeys::CountStored(const KeyRange& keys, CountedKeys* all) const {
+  uint64_t count = 0;
+  if (pending_ == nullptr) {
+    KEEL_ASSIGN_OR_RETURN(CountedKeys counted, view_->Count(keys, next_.Prev()));
+    count = counted.count;
+    std::ranges::move(counted.rest, std::back_inserter(all->rest));
+  } else {
+    KEEL_ASSIGN_OR_RETURN(count, pending_->key_map().Count(keys));
+    for (const EventView& event : pending_->earlier_events()) {
+      if (!keys.Contains(event.kv.key)) continue;
+      count += (event.kind == EventKind::kPut ? 1 : 0) - (event.previous.IsNone() ? 0 : 1);
+    }
+    pending_->CountPassedKeys(std::min(count, kCountedKeysChargedMax));
   }
-  for (auto put = puts_.lower_bound(keys.begin); put != puts_.end() && keys.Contains(put->first);
-       ++put) {
-    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(put->first));
-    if (!old.has_value()) ++count;
-  }
-  return count;
+  all->count += count;
+  all->cost_bytes += std::min(count, kCountedKeysChargedMax) * PassCostBytes({});
+  return {};
 }
 
 void TxnKeys::PlanPut(const PutOp* op) {

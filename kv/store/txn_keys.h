@@ -78,7 +78,8 @@ class TxnKeys final : public KeySource {
  private:
   class Cursor;
 
-  [[nodiscard]] Result<uint64_t> CountUndeleted(const KeyRange& keys) const;
+  // Adds the keys from before the planned changes.
+  Status CountStored(const KeyRange& keys, CountedKeys* all) const;
   // A value that alone exceeds the budget is charged, but not read.
   [[nodiscard]] bool MayRead(uint64_t value_bytes) const;
   // Returns the version that a planned put will write.

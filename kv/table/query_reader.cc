@@ -145,12 +145,32 @@ Result<size_t> QueryReader::Begin() {
   }
   if (!keys.Contains(keys.begin)) return End();
   CountedKeys counted{.rest = {keys}};
-  if (query_.count_only && !own_.changes) {
-    KEEL_ASSIGN_OR_RETURN(counted, source_.Count(keys, at_));
+  if (query_.count_only && (!own_.changes || own_.entries != nullptr)) {
+    KEEL_ASSIGN_OR_RETURN(counted, Count(keys));
   }
   count_ = counted.count;
   ranges_ = std::move(counted.rest);
   return counted.cost_bytes;
+}
+
+// Takes the entries out of the source's count that TakeCurrent would skip.
+Result<CountedKeys> QueryReader::Count(const KeyRange& keys) const {
+  KEEL_ASSIGN_OR_RETURN(CountedKeys counted, source_.Count(keys, at_));
+  if (own_.entries == nullptr) return counted;
+  for (auto entry = own_.entries->lower_bound(keys.begin);
+       entry != own_.entries->end() && keys.Contains(*entry); ++entry) {
+    if (counted.IsInRest(*entry)) continue;
+    counted.cost_bytes += kKeyCostBytes + entry->size();
+    bool is_skipped = IsOwn(*entry);
+    if (index_ != nullptr) {
+      const std::string key = RowKey(table_.name, index_->RowIdIn(*entry));
+      KEEL_ASSIGN_OR_RETURN(const auto row, source_.Get(key, at_, false));
+      is_skipped = !IsOwn(*entry) || !row.has_value();
+    }
+    KEEL_ASSIGN_OR_RETURN(const auto shown, source_.Get(*entry, at_, false));
+    if (shown.has_value() && is_skipped) --counted.count;
+  }
+  return counted;
 }
 
 Result<size_t> QueryReader::Step() {

@@ -24,6 +24,9 @@ namespace keel::kv {
 struct OwnWrites {
   OwnInserts* inserts = nullptr;                       // null: there are none
   std::function<bool(std::string_view)> changes = {};  // whether the key is put or deleted
+  // The stored and the provisional entries of the rows that are put or deleted. Without them, a
+  // count must walk.
+  const std::set<std::string>* entries = nullptr;
 };
 
 // So many reads of the disk are started together.
@@ -54,6 +57,7 @@ class QueryReader {
   // Chooses the index, and returns the keys to walk.
   [[nodiscard]] MaybeRefusal FindKeys(KeyRange* keys);
   [[nodiscard]] MaybeRefusal FindEntries(const JsonFields& equal, KeyRange* keys);
+  [[nodiscard]] Result<CountedKeys> Count(const KeyRange& keys) const;
   [[nodiscard]] bool IsOwn(std::string_view key) const { return own_.changes && own_.changes(key); }
   [[nodiscard]] bool NeedsValue(std::string_view key) const;
   [[nodiscard]] Result<size_t> TakeCurrent();

@@ -33,12 +33,12 @@ class StepSender {
     writes_.push_back(op);
     steps_.push_back(std::move(op));
   }
-  Outcome TryRead(QueryOp query) const {
+  Outcome TryRead(QueryOp query, uint64_t budget_bytes = 64 << 20) const {
     query.revision = revision_;
     TxnOp txn{.success = writes_, .mode = TxnMode::kPreview};
     txn.success.emplace_back(std::move(query));
     const auto view = world_->store().view();
-    Preview preview(*view, std::move(txn), 64 << 20);
+    Preview preview(*view, std::move(txn), budget_bytes);
     while (!preview.done()) KEEL_CHECK(preview.Step().ok());
     return preview.TakeOutcome();
   }
@@ -50,8 +50,10 @@ class StepSender {
     return result;
   }
   // Returns "ok", "conflict" or the error.
-  std::string Commit() const {
-    const Outcome outcome = world_->Apply(TxnOp{.success = steps_, .mode = TxnMode::kSteps});
+  std::string Commit(uint64_t budget_bytes = 0) const {
+    const TxnOp txn{.success = steps_, .mode = TxnMode::kSteps};
+    const Outcome outcome =
+        world_->ApplyBytes(EncodeCommand({.operation = txn, .budget_bytes = budget_bytes}));
     if (outcome.error != KvError::kNone) return std::string(KvErrorText(outcome.error));
     return std::get<TxnResult>(outcome.answer).succeeded ? "ok" : "conflict";
   }
@@ -149,12 +151,30 @@ TEST_F(StepsTest, AConflictComesBeforeTheLeaseThatItHasEnded) {
   EXPECT_EQ(txn.Commit(), "conflict");
 }
 
-TEST_F(StepsTest, AWriteElsewhereDoesNotMakeACountReadItsRows) {
-  for (int i = 0; i < 2'000; ++i) world_.Put("t/" + std::to_string(i), "{}");
-  const Steps steps = {PutOp{.key = "x"}, QueryOp{.table = "t", .count_only = true}};
-  const Command command{.operation = TxnOp{.success = steps, .mode = TxnMode::kSteps},
-                        .budget_bytes = 100'000};
-  EXPECT_EQ(LastQuery(world_.ApplyBytes(EncodeCommand(command))).count, 2'000U);
+// A walk would cost 100 bytes for each row.
+TEST_F(StepsTest, ACountPaysForTheOwnWritesAndNotForTheRows) {
+  constexpr uint64_t kBudgetBytes = 100'000;
+  const std::pair<QueryOp, uint64_t> counts[] = {
+      {{.table = "t", .count_only = true}, 2'981},
+      {{.table = "t", .equal = R"({"a":1})", .count_only = true}, 2'980},
+      {{.keys = PrefixRange("t/"), .count_only = true}, 2'981}};
+  Steps rows;
+  for (int i = 0; i < 3'000; ++i)
+    rows.emplace_back(PutOp{.key = "t/" + std::to_string(i), .value = R"({"a":1})"});
+  for (const auto& [query, count] : counts) {
+    world_.Apply(DeleteRangeOp{PrefixRange("t/")});
+    world_.Apply(TxnOp{.success = rows});
+    StepSender txn(&world_);
+    txn.Write(PutOp{.key = "elsewhere"});
+    ASSERT_EQ(LastQuery(txn.TryRead(query, kBudgetBytes)).count, 3'000U);
+    txn.Write(InsertOp{.table = "t", .value = R"({"a":1})"});
+    txn.Write(UpdateOp{.table = "t", .id = "1501", .set = R"({"a":2})"});
+    txn.Write(UpdateOp{.table = "t", .id = "2501", .set = R"({"b":2})"});
+    for (int i = 0; i < 3'000; i += 150) txn.Write(DeleteRangeOp{{"t/" + std::to_string(i)}});
+    ASSERT_EQ(LastQuery(txn.TryRead(query, kBudgetBytes)).count, count);
+    txn.Read(query);
+    EXPECT_EQ(txn.Commit(kBudgetBytes), "ok");
+  }
 }
 
 TEST_F(StepsTest, AReadOfFieldsOrACountConflictsOnlyIfItsResultChanges) {
@@ -268,7 +288,7 @@ class RandomSteps : public StepsTest {
   RandomSteps() { Define(&twin_); }
 
   std::string Value() { return prng_.OneIn(4) ? "null" : std::to_string(prng_.Below(3)); }
-  std::string Id() { return std::string(1, static_cast<char>('a' + prng_.Below(6))); }
+  std::string Id() { return std::string(1, static_cast<char>('a' + prng_.Below(ids_))); }
   RequestOp MakeWrite() {
     const std::string id = Id();
     const std::string row = R"({"a":)" + Value() + R"(,"b":)" + Value() + "}";
@@ -306,6 +326,7 @@ class RandomSteps : public StepsTest {
   }
 
   Prng prng_{1};
+  uint64_t ids_ = 6;
   StoreWorld twin_;
 };
 
@@ -325,6 +346,44 @@ TEST_F(RandomSteps, EachReadSeesTheWritesBeforeIt) {
     ASSERT_EQ(txn.Commit(), "ok") << round;
     const QueryOp all{.keys = {{'\0'}, {'\0'}}};  // with the entries of the indexes
     ASSERT_EQ(ReadFrom(&world_, all), ReadFrom(&twin_, all)) << round;
+  }
+}
+
+// With tiny blocks, a preview counts most rows without a walk, and walks the others.
+TEST_F(RandomSteps, EachCountSeesTheWritesBeforeIt) {
+  ids_ = 26;
+  world_.sizes.block_keys_min = 2;
+  world_.Restart();
+  for (int round = 0; round < 400; ++round) {
+    StepSender txn(&world_);
+    for (uint64_t steps = prng_.Between(1, 30); steps > 0; --steps) {
+      const RequestOp write = MakeWrite();
+      txn.Write(write);
+      ASSERT_EQ(twin_.Apply(TxnOp{.success = {write}}).error, KvError::kNone);
+      QueryOp query = MakeQuery();
+      query.count_only = true;
+      query.limit = prng_.OneIn(4) ? prng_.Below(20) : 0;
+      ASSERT_EQ(Show(txn.Read(query)), ReadFrom(&twin_, query)) << round;
+    }
+    ASSERT_EQ(txn.Commit(), "ok") << round;
+  }
+}
+
+TEST_F(RandomSteps, ACountSeesThatItsTransactionHasDeletedARange) {
+  ids_ = 26;
+  for (int round = 0; round < 300; ++round) {
+    for (int i = 0; i < 10; ++i) {
+      const TxnOp write{.success = {MakeWrite()}};
+      ASSERT_EQ(world_.Apply(write).error, twin_.Apply(write).error);
+    }
+    TxnOp txn{.success = {DeleteRangeOp{{"t/" + Id()}}, DeleteRangeOp{{"t/" + Id(), "t/" + Id()}},
+                          PutOp{.key = "t/~", .value = R"({"a":)" + Value() + "}"}}};
+    ASSERT_EQ(twin_.Apply(txn).error, KvError::kNone);
+    QueryOp query = MakeQuery();
+    query.count_only = true;
+    query.limit = 0;
+    txn.success.emplace_back(query);
+    ASSERT_EQ(Show(LastQuery(world_.Apply(txn))), ReadFrom(&twin_, query)) << round;
   }
 }
 

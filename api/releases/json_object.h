@@ -28,6 +28,10 @@ class JsonObject {
     const nlohmann::json* field = Find(name, &nlohmann::json::is_string);
     return field != nullptr ? field->get<std::string>() : "";
   }
+  [[nodiscard]] bool Bool(const char* name) const {
+    const nlohmann::json* field = Find(name, &nlohmann::json::is_boolean);
+    return field != nullptr && field->get<bool>();
+  }
   [[nodiscard]] int64_t Number(const char* name) const {
     const nlohmann::json* field = Find(name, &nlohmann::json::is_number_integer);
     if (field == nullptr) return 0;

@@ -20,6 +20,11 @@ std::array<unsigned char, SHA256_DIGEST_LENGTH> Sha256Of(std::string_view bytes)
   return digest;
 }
 
+std::string ShortHashOf(std::string_view bytes) {
+  const auto digest = Sha256Of(bytes);
+  return Hex({reinterpret_cast<const char*>(digest.data()), kVersionDigits / 2});
+}
+
 bool HasLabel(const Instance& instance, const Labels::value_type& label) {
   if (label.first == "instance") return label.second == instance.name;
   const auto found = instance.labels.find(label.first);
@@ -35,8 +40,7 @@ std::string ConfigVersion(const ConfigValues& values) {
     hashed.append(std::to_string(name.size())).append(":").append(name);
     hashed.append(std::to_string(value.size())).append(":").append(value);
   }
-  const auto digest = Sha256Of(hashed);
-  return Hex({reinterpret_cast<const char*>(digest.data()), kVersionDigits / 2});
+  return ShortHashOf(hashed);
 }
 
 Status CheckConfigPrefix(std::string_view prefix) {
@@ -113,6 +117,8 @@ int Instance::Bucket(std::string_view prefix) const {
   return static_cast<int>(number % 100);
 }
 
+std::string Instance::HashName() const { return ShortHashOf(name); }
+
 bool Release::Chooses(std::string_view prefix, const Instance& instance) const {
   const int bucket = instance.Bucket(prefix);
   return std::any_of(targets.begin(), targets.end(), [&](const Target& target) {
@@ -136,6 +142,8 @@ std::optional<Release> Release::Parse(std::string_view json) {
       release.targets.push_back(
           {.percent = static_cast<int>(percent), .labels = target.Texts("labels")});
     }
+    for (const std::string& hash : object.TextList("unhealthy_before"))
+      release.unhealthy_before.insert(hash);
     return release;
   });
 }
@@ -145,13 +153,12 @@ std::string Release::Encode() const {
   for (const Target& target : targets) {
     list.push_back({{"percent", target.percent}, {"labels", target.labels}});
   }
-  return WriteJson({{"version", version},
-                    {"base", base},
-                    {"base_revision", base_revision.value()},
-                    {"targets", list},
-                    {"note", note},
-                    {"releaser", releaser},
-                    {"chosen", chosen}});
+  nlohmann::json json = {
+      {"version", version}, {"base", base}, {"base_revision", base_revision.value()},
+      {"targets", list},    {"note", note}, {"releaser", releaser},
+      {"chosen", chosen}};
+  if (!unhealthy_before.empty()) json["unhealthy_before"] = unhealthy_before;
+  return WriteJson(json);
 }
 
 std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {
@@ -160,7 +167,8 @@ std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {
         .prefix = object.Text("prefix"),
         .instance = {.name = object.Text("instance"), .labels = object.Texts("labels")},
         .version = object.Text("version"),
-        .needs_restart = object.TextList("needs_restart")};
+        .needs_restart = object.TextList("needs_restart"),
+        .is_unhealthy = object.Bool("unhealthy")};
     if (object.Has("rejected")) {
       const JsonObject refusal = object.Object("rejected");
       report.rejected = {.version = refusal.Text("version"), .reason = refusal.Text("reason")};
@@ -179,6 +187,7 @@ std::string InstanceReport::Encode() const {
                         {"reason", CutText(rejected->reason, kReasonBytesMax)}};
   }
   if (!needs_restart.empty()) json["needs_restart"] = needs_restart;
+  if (is_unhealthy) json["unhealthy"] = true;
   return WriteJson(json);
 }
 

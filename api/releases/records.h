@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -69,6 +70,8 @@ struct Instance {
 
   // Returns a number from 0 to 99, which depends only on the prefix and the name.
   [[nodiscard]] int Bucket(std::string_view prefix) const;
+  // Returns 12 hexadecimal digits, which stand for the name where space is limited.
+  [[nodiscard]] std::string HashName() const;
   friend bool operator==(const Instance&, const Instance&) = default;
 };
 
@@ -91,6 +94,8 @@ struct Release {
   std::string releaser;
   // The number of running instances that the targets chose at the last step.
   uint64_t chosen = 0;
+  // The hashed names of the instances that were unhealthy when a step first chose them.
+  std::set<std::string> unhealthy_before = {};
 
   // Returns whether any target gives the candidate to `instance`.
   [[nodiscard]] bool Chooses(std::string_view prefix, const Instance& instance) const;
@@ -118,6 +123,8 @@ struct InstanceReport {
   std::optional<Rejection> rejected;
   // The settings of that version that take effect only at the next start of the program.
   std::vector<std::string> needs_restart = {};
+  // The program's health function has failed at its last call.
+  bool is_unhealthy = false;
 
   [[nodiscard]] static std::optional<InstanceReport> Parse(std::string_view json);
   [[nodiscard]] std::string Encode() const;

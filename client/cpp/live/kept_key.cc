@@ -1,6 +1,7 @@
 #include "client/cpp/live/kept_key.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 namespace keel {
@@ -9,6 +10,8 @@ namespace {
 
 constexpr Milliseconds kKeptKeyTimeout{3'000};
 constexpr Milliseconds kHealthInterval{3'400};
+// A lease of ten seconds outlasts this delay of its renewal.
+constexpr Milliseconds kHealthTimeout{5'000};
 constexpr Milliseconds kFinalRevokeTimeout{2'000};
 // The pause after a failure that the cluster has answered, such as a missing permission.
 constexpr Milliseconds kPauseAfterRefusal{2'000};
@@ -16,7 +19,7 @@ constexpr Milliseconds kPauseAfterRefusal{2'000};
 }  // namespace
 
 KeptKey::KeptKey(const Client* client, Options options)
-    : client_(client), options_(std::move(options)), value_(options_.value) {
+    : client_(client), options_(std::move(options)), values_(options_.values) {
   worker_.Start([this] { Run(); });
 }
 
@@ -28,27 +31,30 @@ Status KeptKey::AwaitStart() {
   return status;
 }
 
-void KeptKey::Set(std::string value) {
+void KeptKey::Set(Values values) {
   const MutexLock lock(&mutex_);
-  if (value == value_) return;
-  value_ = std::move(value);
-  must_put_ = true;
+  if (values == values_) return;
+  values_ = std::move(values);
   worker_.waiter().Wake();
+}
+
+void KeptKey::Close() {
+  worker_.Stop();
+  health_worker_.Stop();
 }
 
 void KeptKey::Run() {
   Waiter& waiter = worker_.waiter();
   while (!waiter.is_stopped()) {
-    bool is_healthy = !options_.is_healthy;
-    if (!is_healthy) CallSafely("is_healthy", [&] { is_healthy = options_.is_healthy(); });
-    if (!is_healthy) {
+    const std::optional<std::string> value = ChooseValue();
+    if (!value.has_value()) {
       Withdraw();
       worker_.FinishStart({});
       waiter.Pause(kHealthInterval);
       continue;
     }
     Status status = RefreshLease();
-    if (status.ok()) status = PutIfNeeded();
+    if (status.ok()) status = PutIfNeeded(*value);
     is_stored_ = status.ok();
     if (status.ok()) {
       worker_.FinishStart({});
@@ -58,6 +64,35 @@ void KeptKey::Run() {
     }
   }
   Withdraw();
+}
+
+std::optional<std::string> KeptKey::ChooseValue() {
+  // The values come first, so that a new version is never reported with the health of the old one.
+  Values values;
+  {
+    const MutexLock lock(&mutex_);
+    values = values_;
+  }
+  if (CheckHealth()) return std::move(values.healthy);
+  return std::move(values.unhealthy);
+}
+
+// A function that hangs counts as false, and is not called again until it has returned.
+bool KeptKey::CheckHealth() {
+  if (!options_.is_healthy) return true;
+  const auto has_returned = [this](Milliseconds timeout) {
+    return health_.wait_for(timeout) == std::future_status::ready;
+  };
+  if (health_.valid() && !has_returned(Milliseconds(0))) return false;
+  const auto answer = std::make_shared<std::promise<bool>>();
+  health_ = answer->get_future();
+  health_worker_.Stop();
+  health_worker_.Start([this, answer] {
+    bool is_healthy = false;
+    CallSafely("is_healthy", [&] { is_healthy = options_.is_healthy(); });
+    answer->set_value(is_healthy);
+  });
+  return has_returned(kHealthTimeout) && health_.get();
 }
 
 void KeptKey::Withdraw() {
@@ -93,15 +128,12 @@ Status KeptKey::RefreshLease() {
   return {};
 }
 
-Status KeptKey::PutIfNeeded() {
-  if (!must_put_) return {};
+Status KeptKey::PutIfNeeded(const std::string& value) {
+  if (!must_put_ && value == put_value_) return {};
   watcher_.reset();
-  PutRequest put(options_.key(lease_), "", {.lease = lease_});
-  {
-    const MutexLock lock(&mutex_);
-    put.value = value_;
-    must_put_ = false;
-  }
+  must_put_ = false;
+  put_value_ = value;
+  const PutRequest put(options_.key(lease_), value, {.lease = lease_});
   const Kv kv = client_->WithTimeout(kKeptKeyTimeout);
   KEEL_ASSIGN_OR_RETURN(const PutResult result,
                         worker_.waiter().Call<PutResult>(kv, &Kv::StartPut, put, kKeptKeyTimeout));

@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <functional>
+#include <future>
 #include <optional>
 #include <string>
 
@@ -22,15 +23,21 @@ namespace keel {
 
 class KeptKey {
  public:
+  // The health function chooses between these.
+  struct Values {
+    std::string healthy;
+    std::optional<std::string> unhealthy = {};  // nothing: the key is withdrawn
+    friend bool operator==(const Values&, const Values&) = default;
+  };
   struct Options {
     std::function<std::string(LeaseId)> key;
-    std::string value;
+    Values values;
     Seconds ttl{10};
     // Names the key in warnings: "the registration of orders".
     std::string description;
     // Whether the owner calls AwaitStart, which then returns an early failure instead of a warning.
     bool is_awaited = false;
-    // The key exists only while this returns true. May be empty.
+    // Is called before each put, and every few seconds. May be empty.
     std::function<bool()> is_healthy = {};
   };
 
@@ -42,24 +49,27 @@ class KeptKey {
   // Returns a lasting failure, or OK after the first put after kStartTimeout, or at once in a known
   // outage.
   [[nodiscard]] Status AwaitStart();
-  void Set(std::string value);
+  void Set(Values values);
   // Whether the key was put, and the last renewal has succeeded.
   [[nodiscard]] bool is_stored() const { return is_stored_; }
   // Revokes the lease. If the cluster does not answer within two seconds, the lease expires.
-  void Close() { worker_.Stop(); }
+  // Then it waits for a running call of the health function.
+  void Close();
 
  private:
   void Run();
+  [[nodiscard]] std::optional<std::string> ChooseValue();
+  [[nodiscard]] bool CheckHealth();
   void Withdraw();
   [[nodiscard]] Status RefreshLease();
-  [[nodiscard]] Status PutIfNeeded();
+  [[nodiscard]] Status PutIfNeeded(const std::string& value);
   void OnFailure(const Status& status);
 
   const Client* const client_;
   const Options options_;
 
   Mutex mutex_;
-  std::string value_ KEEL_GUARDED_BY(mutex_);
+  Values values_ KEEL_GUARDED_BY(mutex_);
   std::atomic<bool> must_put_ = true;
   std::atomic<bool> is_stored_ = false;
 
@@ -67,9 +77,12 @@ class KeptKey {
   LeaseId lease_;
   Waiter::Clock::time_point renewal_due_;
   Revision put_revision_;
+  std::string put_value_;
+  std::future<bool> health_;
   bool has_warned_ = false;
   std::optional<Watcher> watcher_;
 
+  Worker health_worker_;
   Worker worker_;
 };
 

@@ -66,7 +66,7 @@ Result<Registration> Registration::Register(const Client& client, const std::str
   const std::string key = kServicesPrefix + name + "/" + instance.address;
   auto kept = std::make_unique<KeptKey>(
       &client, KeptKey::Options{.key = [key](LeaseId /*lease*/) { return std::string(key); },
-                                .value = instance.Encode(),
+                                .values = {.healthy = instance.Encode()},
                                 .ttl = options.ttl,
                                 .description = "the registration " + key,
                                 .is_awaited = true,

@@ -128,14 +128,17 @@ Status ReleaseClient::NoKeys() const {
 
 void ReleaseClient::Report(const std::string& version, const std::optional<Rejection>& rejected,
                            const std::function<bool()>& is_healthy) {
-  const releases::InstanceReport report{
+  releases::InstanceReport report{
       .prefix = prefix_, .instance = instance_, .version = version, .rejected = rejected};
-  if (report_.has_value()) return report_->Set(report.Encode());
+  KeptKey::Values values{.healthy = report.Encode()};
+  report.is_unhealthy = true;
+  values.unhealthy = report.Encode();
+  if (report_.has_value()) return report_->Set(std::move(values));
   report_.emplace(
       client_,
       KeptKey::Options{
           .key = [prefix = prefix_](LeaseId id) { return releases::ReportKey(prefix, id.value()); },
-          .value = report.Encode(),
+          .values = std::move(values),
           .description = "this instance's report under " + releases::ReportsPrefix(prefix_),
           .is_healthy = is_healthy});
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	keel "keel/client"
+	"keel/client/internal/leased"
 )
 
 // Every instance has this label, with its name as the value.
@@ -64,16 +65,20 @@ func (i instance) reportKey(lease keel.LeaseID) string {
 	return fmt.Sprintf("__keel/instances/%s@%x", i.prefix, uint64(lease))
 }
 
-func (i instance) report(version string, rejected *Rejection) string {
-	// Strings and maps of strings cannot fail.
-	text, _ := json.Marshal(struct {
-		Prefix   string            `json:"prefix"`
-		Instance string            `json:"instance"`
-		Labels   map[string]string `json:"labels,omitempty"`
-		Version  string            `json:"version"`
-		Rejected *Rejection        `json:"rejected,omitempty"`
-	}{i.prefix, i.name, i.labels, version, rejected})
-	return string(text)
+func (i instance) report(version string, rejected *Rejection) leased.Values {
+	encode := func(isUnhealthy bool) string {
+		// These types cannot fail.
+		text, _ := json.Marshal(struct {
+			Prefix      string            `json:"prefix"`
+			Instance    string            `json:"instance"`
+			Labels      map[string]string `json:"labels,omitempty"`
+			Version     string            `json:"version"`
+			Rejected    *Rejection        `json:"rejected,omitempty"`
+			IsUnhealthy bool              `json:"unhealthy,omitempty"`
+		}{i.prefix, i.name, i.labels, version, rejected, isUnhealthy})
+		return string(text)
+	}
+	return leased.Values{Healthy: encode(false), Unhealthy: encode(true)}
 }
 
 // A release offers a candidate to some instances. The zero release chooses none.

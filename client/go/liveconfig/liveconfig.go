@@ -44,8 +44,9 @@ type Options[T any] struct {
 	// OnChange is called for each later version, once that is current. The calls come one at a time
 	// and in order, on a goroutine of the config. They may skip versions.
 	OnChange func(Snapshot[T])
-	// IsHealthy is called every few seconds. The instance reports its version only while it returns
-	// true, so a release stops at a candidate that makes it ill.
+	// IsHealthy is called every few seconds. The instance reports the result, so a release stops at a
+	// candidate that makes it unhealthy. A panic counts as false, and so does a call that takes more
+	// than five seconds.
 	IsHealthy func() bool
 
 	// Instance names this instance, and decides whether a release at some percent chooses it. The
@@ -135,7 +136,7 @@ func Load[T any](ctx context.Context, client *keel.Client, prefix string, option
 		Name:      self.reportKey,
 		Warning:   "keel: cannot report which version of the config " + prefix + " this instance runs",
 		IsHealthy: options.IsHealthy,
-	}, c.reportText())
+	}, c.reportValues())
 	go follow.Repeat(c.ctx, "keel: cannot read the config "+prefix+", so the current version stays", c.follow)
 	return c, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	keel "keel/client"
 	"keel/client/internal/follow"
+	"keel/client/internal/leased"
 )
 
 const reasonBytesMax = 1000
@@ -76,11 +77,11 @@ func (c *Config[T]) update(ctx context.Context) error {
 			return nil
 		})
 	}
-	c.report.Set(c.reportText())
+	c.report.Set(c.reportValues())
 	return nil
 }
 
-func (c *Config[T]) reportText() string {
+func (c *Config[T]) reportValues() leased.Values {
 	return c.source.report(c.Current().Version, c.rejected.Load())
 }
 

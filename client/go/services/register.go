@@ -65,7 +65,7 @@ func Register(ctx context.Context, client *keel.Client, name, address string, op
 		IsWatched: true,
 		IsHealthy: instance.isHealthy,
 		Warning:   "keel: cannot register " + address + " for the service " + name,
-	}, string(value))
+	}, leased.Values{Healthy: string(value)})
 	if isOutageKnown && ctx.Err() == nil {
 		return &Registration{key}, nil
 	}

@@ -28,6 +28,12 @@ void AdoptionCounter::Add(const releases::InstanceReport& report, bool is_settle
   if (is_settled) ++settled_;
   if (rejects) return;
   if (report.version != release_.version) return Object(Objection::WAITING, name, "");
+  if (report.is_unhealthy) {
+    // An instance that was unhealthy before must not hold back the candidate that may cure it.
+    if (!release_.unhealthy_before.contains(report.instance.HashName()))
+      return Object(Objection::UNHEALTHY, name, "");
+    ++still_unhealthy_;
+  }
   if (!report.needs_restart.empty())
     return Object(Objection::NEEDS_RESTART, name, Join(report.needs_restart, ", "));
   if (!is_settled) return Object(Objection::STARTING, name, "");
@@ -65,6 +71,7 @@ api::ReleaseAdoption AdoptionCounter::Finish() const {
   adoption.set_chosen(static_cast<int64_t>(chosen_));
   adoption.set_running(static_cast<int64_t>(running_));
   adoption.set_stopped(static_cast<int64_t>(stopped));
+  adoption.set_still_unhealthy(static_cast<int64_t>(still_unhealthy_));
   for (auto& [kind, objection] : objections) {
     const auto count = static_cast<uint64_t>(objection.count());
     std::string text;
@@ -84,6 +91,10 @@ api::ReleaseAdoption AdoptionCounter::Finish() const {
       adoption.set_waiting(objection.count());
       objection.set_is_temporary(true);
       text = "the candidate does not run yet on " + CountInstances(count, "chosen ");
+    } else if (kind == Objection::UNHEALTHY) {
+      adoption.set_unhealthy(objection.count());
+      objection.set_is_temporary(true);
+      text = CountInstances(count, "chosen ") + " became unhealthy with the candidate";
     } else {
       adoption.set_needing_restart(objection.count());
       text = CountInstances(count, "chosen ") + " can run the candidate only after a restart";

@@ -2,6 +2,7 @@
 // number of reports fit. One thread at a time may use it.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -15,6 +16,10 @@ namespace keel::server_api {
 // newer than the last step replaces a lost one only at this age. The report of a dead program lasts
 // ten seconds, or twenty with a failover.
 inline constexpr uint64_t kSettledReportAgeMs = 30'000;
+
+// A release remembers so many instances that were unhealthy before they got its candidate. Further
+// ones object for as long as they stay unhealthy.
+inline constexpr size_t kUnhealthyBeforeMax = 1'000;
 
 class AdoptionCounter {
  public:
@@ -33,6 +38,7 @@ class AdoptionCounter {
   uint64_t chosen_ = 0;
   uint64_t settled_ = 0;  // of the chosen ones
   uint64_t running_ = 0;
+  uint64_t still_unhealthy_ = 0;
   std::map<api::ReleaseObjection::Kind, api::ReleaseObjection> objections_;
 };
 

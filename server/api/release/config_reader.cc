@@ -59,6 +59,7 @@ ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
          state_.release = ParseRecord<releases::Release>(value);
          if (!state_.release.has_value()) return Status();
          adoption_.emplace(state_.prefix, *state_.release);
+         state_.unhealthy_before = state_.release->unhealthy_before;
          for (const auto& target : state_.release->targets) widened_.targets.push_back(target);
          return Status();
        }});
@@ -113,8 +114,12 @@ Status ConfigReader::CountReport(const Entry& entry, std::string_view value) {
   const auto report = ParseRecord<releases::InstanceReport>(value);
   if (!report.has_value() || report->prefix != state_.prefix) return {};
   ++state_.instances;
-  if (options_.target.has_value() && widened_.Chooses(state_.prefix, report->instance))
+  if (options_.target.has_value() && widened_.Chooses(state_.prefix, report->instance)) {
     ++state_.chosen_with_target;
+    if (report->is_unhealthy && state_.unhealthy_before.size() < kUnhealthyBeforeMax &&
+        !(state_.release.has_value() && state_.release->Chooses(state_.prefix, report->instance)))
+      state_.unhealthy_before.insert(report->instance.HashName());
+  }
   if (!adoption_.has_value()) return {};
   const Result<bool> is_settled = IsSettled(entry.create);
   if (!is_settled.ok()) return ReadFailure(is_settled.status());

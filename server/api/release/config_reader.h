@@ -8,6 +8,7 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -46,6 +47,8 @@ struct ConfigState {
 
   uint64_t instances = 0;
   uint64_t chosen_with_target = 0;
+  // Those of the release, and the unhealthy instances that only the new target chooses.
+  std::set<std::string> unhealthy_before;
   std::optional<api::ReleaseAdoption> adoption;
 };
 

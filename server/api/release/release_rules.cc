@@ -248,6 +248,7 @@ class StepPlanner {
     std::erase_if(release.targets, [&](const Target& old) { return Includes(target, old); });
     release.targets.push_back(target);
     release.chosen = state_.chosen_with_target;
+    release.unhealthy_before = state_.unhealthy_before;
     WriteTargets(release, plan_.response.mutable_targets());
     plan_.response.set_chosen(static_cast<int64_t>(release.chosen));
     return PutRecord(releases::ReleaseKey(state_.prefix), release, &txn_);

@@ -12,10 +12,11 @@ const OBJECTION_POLL_MS = 5000;
 const andMore = (count) => count > 0 && h('small', t('and {count} more', { count: formatCount(count) }));
 const versionText = (version) => h('span.mono', printable(version, 16) || '–');
 
-function versionTag({ config }, version, needsRestart) {
+function versionTag({ config }, version, { restart, isUnhealthy } = {}) {
   const kind = version === config?.release?.version ? badge(t('Candidate'), 'accent')
     : version === config?.version ? badge(t('Promoted'), 'good') : config && version && badge(t('Other'), 'warn');
-  return h('div.chips', versionText(version), kind, needsRestart && badge(t('Needs a restart'), 'warn'));
+  return h('div.chips', versionText(version), kind,
+    restart && badge(t('Needs a restart'), 'warn'), isUnhealthy && badge(t('Unhealthy'), 'bad'));
 }
 
 // A table with a row for each of the largest groups of reports.
@@ -29,8 +30,8 @@ function groupTable(columns, reports, groupOf, toCells, rank = () => 0) {
 
 function summaryCard(state, act) {
   const { prefix, config, reports } = state;
-  const toCells = ({ version, restart }, group) =>
-    [versionTag(state, version, restart), formatCount(group.length), meter(group.length / reports.length)];
+  const toCells = (report, group) =>
+    [versionTag(state, report.version, report), formatCount(group.length), meter(group.length / reports.length)];
   return h('section.card.key.summary',
     h('header', h('h2.mono', escapeBytes(prefix)), h('div.actions',
       h('a.button.quiet', { href: link('keys', { folder: escapeBytes(prefix) }) }, t('Keys and history')),
@@ -42,7 +43,7 @@ function summaryCard(state, act) {
       [t('Keys'), config ? formatCount(config.keys) : '–'],
       [t('Instances'), reports ? formatCount(reports.length) : '–']),
     reports?.length > 0 && groupTable([t('Running version'), t('Instances'), t('Share')], reports,
-      ({ version, restart }) => `${Boolean(restart)} ${version}`, toCells,
+      ({ version, restart, isUnhealthy }) => `${Boolean(restart)} ${isUnhealthy} ${version}`, toCells,
       ({ version }) => Number([config?.version, config?.release?.version].includes(version))));
 }
 
@@ -69,7 +70,7 @@ function releaseCard({ release, objections }, act, showChanges) {
     h('div.chips', `${percent}%`, labelChips(new Map(labels.map(({ name = '', value = '' }) => [name, value]))));
   return h('div.release', card(t('Release in progress'), actions, h('div.body',
     obstacle && note('bad', obstacle),
-    objections.map(({ kind, text }) => note(kind === 'REJECTED' ? 'bad' : 'neutral', text)),
+    objections.map(({ kind, text }) => note(['REJECTED', 'UNHEALTHY'].includes(kind) ? 'bad' : 'neutral', text)),
     facts(
       [t('Candidate'), versionText(release.version ?? '')],
       [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
@@ -103,9 +104,9 @@ function showPrefix(parent, prefix, signal) {
     // Each card keeps its element, so that a focused button does not turn into another one.
     const all = [summaryCard(state, act), rejectionsCard(state), config?.release && releaseCard(config, act, showChanges)];
     patch(cards, all.map((each) => each || h('div', { hidden: true })));
-    list.show(state.reports ?? [], ({ name, version, rejected, restart, labels }) => [
+    list.show(state.reports ?? [], ({ name, version, rejected, restart, isUnhealthy, labels }) => [
       h('span.mono', printable(name)),
-      [versionTag(state, version, restart), restart && h('small.reason', printable(restart, 1000)),
+      [versionTag(state, version, { restart, isUnhealthy }), restart && h('small.reason', printable(restart, 1000)),
         rejected && h('small.reason', t('It has rejected {version}.', { version: printable(rejected, 16) }))],
       labelChips(labels),
     ]);

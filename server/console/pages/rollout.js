@@ -52,7 +52,9 @@ const reportOf = memoize((kv, prefix) => parseRecord(kv, (json) => {
   const [name, version, labels, rejected] = [asText(json.instance), asText(json.version), asLabels(json.labels), asObject(json.rejected)];
   const restart = (json.needs_restart ?? []).map(asText).join(', ');
   const words = [name, version, asText(rejected.version), restart, ...labelTexts(labels)].join(' ').toLowerCase();
-  return { name, version, labels, words, restart, rejected: asText(rejected.version), reason: asText(rejected.reason) };
+  const isUnhealthy = json.unhealthy ?? false;
+  expect(typeof isUnhealthy === 'boolean');
+  return { name, version, labels, words, restart, isUnhealthy, rejected: asText(rejected.version), reason: asText(rejected.reason) };
 }));
 
 const { compare: compareNames } = new Intl.Collator('en', { numeric: true });
@@ -69,6 +71,7 @@ const OBJECTIONS = {
   WAITING: (count) => t('Chosen instances that have not reported it yet: {count}', { count }),
   NEEDS_RESTART: (count) => t('Chosen instances that can run it only after a restart: {count}', { count }),
   STARTING: (count) => t('Chosen instances that have started in the last 30 seconds: {count}', { count }),
+  UNHEALTHY: (count) => t('Chosen instances that have become unhealthy with the candidate: {count}', { count }),
 };
 
 // Returns the server's description of a config. Its release is missing if there is none.

@@ -279,6 +279,27 @@ const config = {
     assert.deepEqual(await readConfig('db/'), { url: 'old' });
   },
 
+  async 'an instance that becomes unhealthy holds a release back until it recovers'() {
+    await putConfig('ill/', { url: 'old' });
+    await report('ill/', [0, 1, 2], { version: versionOf({ url: 'old' }) });
+    const page = await openAs('root', 'releases?name=ill/');
+    await page.click('Start a release');
+    await page.edit('new');
+    await page.type('Percent', '100');
+    await page.confirm('Start');
+    const version = versionOf({ url: 'new' });
+    await report('ill/', [0, 1], { version });
+    await report('ill/', [2], { version, unhealthy: true });
+    await page.see('2 of 3', page.locator('.release'));
+    await page.see('Unhealthy', page.locator('.summary'));
+    await page.click('Promote');
+    await page.see('have become unhealthy with the candidate: 1', page.dialog);
+    await refused(page, 'Promote', 'Not all chosen instances');
+    await report('ill/', [2], { version });
+    await page.confirm('Promote');
+    assert.deepEqual(await readConfig('ill/'), { url: 'new' });
+  },
+
   async 'the pages for config and services fit a phone, in Chinese'() {
     await other.put('__keel/releases/web/eu/', JSON.stringify({ version: 'v', note: 'x'.repeat(5000) }));
     await report('web/eu/', [1], { instance: 'y'.repeat(5000), version: 'z'.repeat(500), rejected: { version: 'v', reason: 'r'.repeat(5000) } });

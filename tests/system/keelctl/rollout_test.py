@@ -7,7 +7,7 @@ import json
 import signal
 import time
 import urllib.error
-from itertools import takewhile
+from itertools import cycle, takewhile
 
 import pytest
 
@@ -46,8 +46,10 @@ def fails(cluster, words, *arguments):
     assert words in result.stderr
 
 
-def report(cluster, name, runs, rejects=None, needs_restart=(), key=None, **labels):
+def report(cluster, name, runs, rejects=None, needs_restart=(), key=None, unhealthy=False, **labels):
     value = {"prefix": "shop/", "instance": name, "labels": labels, "version": version_of(runs), "needs_restart": needs_restart}
+    if unhealthy:
+        value["unhealthy"] = True
     if rejects:
         value["rejected"] = {"version": version_of(rejects), "reason": "too high\x1b[2J"}
     run(cluster, "put", f"__keel/instances/shop/@{key or name}", json.dumps(value))
@@ -88,7 +90,8 @@ def test_a_release_widens_and_is_promoted_in_one_revision(cluster):
     await_release(cluster)
     assert (contents(cluster, "shop/"), contents(cluster, "__keel/candidates/shop/")) == (OLD, wanted)
     assert as_json(cluster, "rollout", "status", "shop")["instances"] == {
-        "chosen": 1, "running": 0, "waiting": 1, "needing_restart": 0, "starting": 0, "stopped": 0, "rejections": []}
+        "chosen": 1, "running": 0, "waiting": 1, "needing_restart": 0, "starting": 0, "unhealthy": 0, "stopped": 0,
+        "still_unhealthy": 0, "rejections": []}
     report(cluster, "a", wanted, zone="a")
     assert "It runs on 1 instance," in process.communicate(timeout=120)[0]
     assert process.returncode == 0
@@ -172,6 +175,40 @@ def test_an_instance_that_needs_a_restart_holds_the_release_until_it_has_survive
     assert contents(cluster, "shop/") == OLD
     run(cluster, "rollout", "promote", "shop/")
     assert contents(cluster, "shop/") == NEW
+
+
+def test_an_instance_that_becomes_unhealthy_holds_the_release_unless_it_was_so_before(cluster):
+    prepare(cluster)
+    for name in "abc":
+        report(cluster, name, OLD, unhealthy=name == "c")
+    assert "1 instance is unhealthy" in run(cluster, "rollout", "status", "shop/")
+    assert run(cluster, "instances").count("unhealthy") == 1
+    run(cluster, *start_arguments(cluster, NEW, "--percent=100"))
+    for name in "abc":
+        report(cluster, name, NEW, unhealthy=name != "a")
+    assert ("It runs on 2 of the 3 chosen instances.\n! 1 chosen instance became unhealthy with the candidate: b\n"
+            in run(cluster, "rollout", "status", "shop/"))
+    process = cluster.start_client(KEELCTL, "rollout", "promote", "shop/")
+    assert "Waiting, because 1 chosen instance became unhealthy" in process.stdout.readline()
+    assert contents(cluster, "shop/") == OLD
+    report(cluster, "b", NEW)
+    assert "1 instance stayed unhealthy" in process.communicate(timeout=120)[0]
+    assert contents(cluster, "shop/") == NEW
+
+
+def test_an_instance_that_flaps_never_outlasts_the_soak(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait", "--soak=10s", "--timeout=3s"))
+    await_release(cluster)
+    health = cycle((False, True))
+
+    def flap():
+        report(cluster, "a", NEW, unhealthy=next(health))
+        return process.poll() is not None
+
+    wait_for("the end of the command", flap)
+    assert "became unhealthy with the candidate: a\nThe release was aborted." in process.communicate(timeout=120)[0]
 
 
 def test_a_step_acts_only_on_the_release_that_its_caller_has_seen(cluster):

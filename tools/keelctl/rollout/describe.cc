@@ -121,7 +121,9 @@ JsonObject AdoptionJson(const api::ReleaseAdoption& adoption) {
       .Unsigned("waiting", adoption.waiting())
       .Unsigned("needing_restart", adoption.needing_restart())
       .Unsigned("starting", adoption.starting())
+      .Unsigned("unhealthy", adoption.unhealthy())
       .Unsigned("stopped", adoption.stopped())
+      .Unsigned("still_unhealthy", adoption.still_unhealthy())
       .Raw("rejections", rejections.End());
 }
 

@@ -63,8 +63,9 @@ struct ConfigOptions {
   std::string cache_directory = {};
   // Whether a prefix without keys is acceptable.
   bool allow_empty = false;
-  // The instance reports its version only while this returns true, so a release stops at a
-  // candidate that makes it ill. Another thread calls it every few seconds.
+  // The instance reports whether this returns true, so a release stops at a candidate that makes it
+  // unhealthy. Another thread calls it every few seconds, and Close waits for a running call. An
+  // exception counts as false, and so does a call that takes more than five seconds.
   std::function<bool()> is_healthy = {};
 };
 

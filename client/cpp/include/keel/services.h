@@ -49,7 +49,7 @@ struct RegisterOptions {
   // If the process dies, the instance leaves the lists after this time.
   Seconds ttl{10};
   // The instance is listed only while this returns true. Another thread calls it every few seconds.
-  // An exception counts as false.
+  // An exception counts as false, and so does a call that takes more than five seconds.
   std::function<bool()> is_healthy = {};
 };
 

@@ -17,6 +17,7 @@ const (
 	// After this time, the client goes on revoking a lease in the background.
 	revokeTimeout  = 3 * time.Second
 	healthInterval = 3 * time.Second
+	healthTimeout  = 5 * time.Second
 )
 
 // Settings describes a [Key].
@@ -27,19 +28,24 @@ type Settings struct {
 	IsWatched bool
 	// Warning is logged with failures.
 	Warning string
-	// IsHealthy may be nil. The key exists only while it returns true.
+	// IsHealthy may be nil. It is called before each put, and every few seconds.
 	IsHealthy func() bool
 }
+
+// Values has the values between which the health function chooses. An empty one withdraws the key.
+type Values struct{ Healthy, Unhealthy string }
 
 // A Key is put again, with a new lease if necessary, whenever it may be gone.
 type Key struct {
 	client   *keel.Client
 	settings Settings
-	value    atomic.Pointer[string]
+	values   atomic.Pointer[Values]
 	changed  chan struct{}
 	started  chan error
 	cancel   context.CancelFunc
 	done     chan struct{}
+	// isChecking is true while the health function runs.
+	isChecking atomic.Bool
 
 	// Only the goroutine of the key uses these. The key may still have one of the lost leases.
 	lease *keel.Lease
@@ -47,13 +53,13 @@ type Key struct {
 }
 
 // Keep puts a key in the background.
-func Keep(client *keel.Client, settings Settings, value string) *Key {
+func Keep(client *keel.Client, settings Settings, values Values) *Key {
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &Key{
 		client: client, settings: settings, cancel: cancel,
 		changed: make(chan struct{}, 1), started: make(chan error, 1), done: make(chan struct{}),
 	}
-	k.value.Store(&value)
+	k.values.Store(&values)
 	go func() {
 		defer close(k.done)
 		follow.Repeat(ctx, settings.Warning, k.hold)
@@ -66,9 +72,9 @@ func Keep(client *keel.Client, settings Settings, value string) *Key {
 // Started delivers the first result of a put that is not an outage.
 func (k *Key) Started() <-chan error { return k.started }
 
-// Set changes the value in the background.
-func (k *Key) Set(value string) {
-	if *k.value.Swap(&value) != value {
+// Set changes the values in the background.
+func (k *Key) Set(values Values) {
+	if *k.values.Swap(&values) != values {
 		select {
 		case k.changed <- struct{}{}:
 		default:
@@ -86,7 +92,8 @@ func (k *Key) Close() {
 func (k *Key) hold(ctx context.Context) error {
 	health := time.NewTicker(healthInterval)
 	defer health.Stop()
-	for !k.isHealthy() {
+	value := k.chooseValue(ctx)
+	for ; value == ""; value = k.chooseValue(ctx) {
 		k.retireLease()
 		k.revokeLost(ctx)
 		k.start(nil)
@@ -96,7 +103,7 @@ func (k *Key) hold(ctx context.Context) error {
 		case <-health.C:
 		}
 	}
-	revision, err := k.establish(ctx)
+	revision, err := k.establish(ctx, value)
 	if !follow.IsOutage(err) {
 		k.start(err)
 	}
@@ -117,19 +124,7 @@ func (k *Key) hold(ctx context.Context) error {
 		case <-k.lease.Done():
 			return nil
 		case <-health.C:
-			if !k.isHealthy() {
-				return nil
-			}
 		case <-k.changed:
-			if !k.isHealthy() {
-				return nil
-			}
-			release := follow.TakeSlot(ctx)
-			_, err := k.put(ctx)
-			release()
-			if err != nil {
-				return err
-			}
 		case <-reread.C:
 			if _, err := k.client.Get(ctx, name); errors.Is(err, keel.ErrNotFound) {
 				return nil
@@ -143,6 +138,19 @@ func (k *Key) hold(ctx context.Context) error {
 			if count := len(batch.Events); count > 0 && batch.Events[count-1].IsDelete {
 				return nil
 			}
+			continue
+		}
+		written := value
+		if value = k.chooseValue(ctx); value == "" {
+			return nil
+		}
+		if value != written {
+			release := follow.TakeSlot(ctx)
+			_, err := k.put(ctx, value)
+			release()
+			if err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -154,20 +162,46 @@ func (k *Key) start(result error) {
 	}
 }
 
-func (k *Key) isHealthy() (is bool) {
-	if lease := k.lease; lease != nil {
-		// A function that hangs must not keep the key.
-		defer time.AfterFunc(leaseTTL, func() { _ = lease.Revoke(context.Background()) }).Stop()
+// chooseValue covers all changes so far.
+func (k *Key) chooseValue(ctx context.Context) string {
+	select {
+	case <-k.changed:
+	default:
 	}
-	_ = follow.Guard("the health function", func() error {
-		is = k.settings.IsHealthy == nil || k.settings.IsHealthy()
-		return nil
-	})
-	return is
+	// The values come first, so that a new version is never reported with the health of the old one.
+	values := k.values.Load()
+	if k.settings.IsHealthy == nil || k.isHealthy(ctx) {
+		return values.Healthy
+	}
+	return values.Unhealthy
+}
+
+// isHealthy counts a function that hangs as false, and does not call it again until it has returned.
+func (k *Key) isHealthy(ctx context.Context) bool {
+	if k.isChecking.Swap(true) {
+		return false
+	}
+	answer := make(chan bool, 1)
+	go func() {
+		is := false
+		_ = follow.Guard("the health function", func() error {
+			is = k.settings.IsHealthy()
+			return nil
+		})
+		k.isChecking.Store(false)
+		answer <- is
+	}()
+	select {
+	case is := <-answer:
+		return is
+	case <-time.After(healthTimeout):
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // establish puts the key with a lease that is alive, and returns the revision.
-func (k *Key) establish(ctx context.Context) (revision int64, err error) {
+func (k *Key) establish(ctx context.Context, value string) (revision int64, err error) {
 	defer follow.TakeSlot(ctx)()
 	if k.lease != nil && k.lease.Err() != nil {
 		if errors.Is(k.lease.Err(), keel.ErrClosed) {
@@ -181,20 +215,15 @@ func (k *Key) establish(ctx context.Context) (revision int64, err error) {
 		}
 	}
 	// A lease that only seemed to be lost still has the key until this put, so it must stay until then.
-	if revision, err = k.put(ctx); err == nil {
+	if revision, err = k.put(ctx, value); err == nil {
 		follow.ForgetOutage(k.client)
 		k.revokeLost(ctx)
 	}
 	return revision, err
 }
 
-func (k *Key) put(ctx context.Context) (int64, error) {
-	// This put covers all changes so far.
-	select {
-	case <-k.changed:
-	default:
-	}
-	revision, err := k.client.Put(ctx, k.settings.Name(k.lease.ID()), *k.value.Load(), keel.WithLease(k.lease.ID()))
+func (k *Key) put(ctx context.Context, value string) (int64, error) {
+	revision, err := k.client.Put(ctx, k.settings.Name(k.lease.ID()), value, keel.WithLease(k.lease.ID()))
 	if errors.Is(err, keel.ErrLeaseNotFound) {
 		k.retireLease()
 	}

@@ -38,7 +38,7 @@ from .job import (
     log,
     pause_after,
 )
-from .kept_key import KeptKey
+from .kept_key import KeptKey, Values
 from .releases import Identity, name_version, to_json
 
 T = TypeVar("T")
@@ -209,7 +209,7 @@ class ConfigJob(Job):
         if self.current.version != self._announced:
             self._announced = self.current.version
             await self._on_change.notify(self.current)
-        report.set_value(self._make_report())
+        report.set_values(self._make_report())
         return reading
 
     async def _load(self) -> _Reading | None:
@@ -336,7 +336,7 @@ class ConfigJob(Job):
                 return None, "the check has returned False"
         return value, "" if error is None else _explain(error)
 
-    def _make_report(self) -> bytes:
+    def _make_report(self) -> Values:
         report: dict[str, object] = {
             "prefix": decode_key(self._prefix),
             "instance": self._identity.name,
@@ -345,7 +345,7 @@ class ConfigJob(Job):
         }
         if self.rejected is not None:
             report["rejected"] = dataclasses.asdict(self.rejected)
-        return to_json(report)
+        return Values(to_json(report), to_json({**report, "unhealthy": True}))
 
 
 class _LiveConfig(Handle[ConfigJob], Generic[T]):

@@ -3,29 +3,39 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Callable
+from typing import Callable, NamedTuple
 
 from .. import _proto as pb
 from .._core.leases import LeaseKeeper
 from .._core.methods import PUT
 from .._core.waiting import ASYNCIO, Signal
 from .._errors import LeaseNotFoundError, LoginError, PermissionDeniedError
-from .callbacks import Callback
+from .callbacks import Callback, Outcome
 from .job import PATIENCE_S, Job, log
 
 _TTL_S = 10
 _HEALTH_INTERVAL_S = 3
+_HEALTH_TIMEOUT_S = 5
+
+
+class Values(NamedTuple):
+    """The health function chooses between these."""
+
+    healthy: bytes
+    unhealthy: bytes | None = None  # None withdraws the key
 
 
 class KeptKey:
     """Puts its key again when the lease is lost or the key is deleted. It runs as a job's task."""
 
     def __init__(
-        self, job: Job, make_key: Callable[[int], bytes], value: bytes, health: Callback
+        self, job: Job, make_key: Callable[[int], bytes], values: Values, health: Callback
     ) -> None:
-        """`make_key` gets the id of the lease. The key exists only while `health` returns true."""
+        """`make_key` gets the id of the lease."""
         self._health, self._has_warned = health, False
-        self._job, self._make_key, self._value = job, make_key, value
+        self._health_call: asyncio.Task[Outcome] | None = None
+        self._choosing = asyncio.Lock()
+        self._job, self._make_key, self._values = job, make_key, values
         self.is_ending = False
         self._changed = Signal()
         self._lease: LeaseKeeper | None = None
@@ -33,9 +43,9 @@ class KeptKey:
         self._lost_lease: LeaseKeeper | None = None
         self._written: tuple[int, bytes] | None = None
 
-    def set_value(self, value: bytes) -> None:
-        if value != self._value:
-            self._value = value
+    def set_values(self, values: Values) -> None:
+        if values != self._values:
+            self._values = values
             self._changed.set()
 
     async def run(self, action: str) -> None:
@@ -46,6 +56,8 @@ class KeptKey:
             await self._job.repeat(self._keep, action)
         except (asyncio.CancelledError, Exception):
             self.is_ending = True
+            if self._health_call is not None:
+                self._health_call.cancel()
             await self._withdraw()
             raise
 
@@ -54,38 +66,42 @@ class KeptKey:
         await asyncio.gather(*(each.try_to_revoke(PATIENCE_S) for each in leases))
         self._lease = self._lost_lease = None
 
+    async def _choose_value(self) -> bytes | None:
+        async with self._choosing:
+            # The values come first, so that a new version never gets the health of the old one.
+            values = self._values
+            return values.healthy if await self._is_healthy() else values.unhealthy
+
     async def _is_healthy(self) -> bool:
+        """A function that hangs counts as false, and is not called again until it has returned."""
         if not self._health.is_given:
             return True
-        # A function that hangs must not keep the key.
-        timer = asyncio.get_running_loop().call_later(_TTL_S, self._abandon_lease)
-        try:
-            result, error = await self._health.call()
-        finally:
-            timer.cancel()
+        if self._health_call is not None and not self._health_call.done():
+            return False
+        call = self._health_call = asyncio.create_task(self._health.call())
+        await asyncio.wait([call], timeout=_HEALTH_TIMEOUT_S)
+        result, error = call.result() if call.done() else Outcome(error=TimeoutError("it hangs"))
         if error is not None and not self._has_warned:
             log.warning("is_healthy of %s has failed", self._job.subject, exc_info=error)
         self._has_warned = error is not None
         return bool(result)
 
-    def _abandon_lease(self) -> None:
-        if self._lease is not None:
-            self._lease.abandon()
-
     async def _watch_health(self) -> None:
         while True:
             await asyncio.sleep(_HEALTH_INTERVAL_S)
-            if self._lease is not None and not await self._is_healthy():
+            written = self._written
+            if self._lease is not None and written and await self._choose_value() != written[1]:
                 self._changed.set()
 
     async def _keep(self) -> None:
-        while not await self._is_healthy():
+        self._changed.is_set = False
+        if (value := await self._choose_value()) is None:
             await self._withdraw()
             self._job.ready.set()
             await asyncio.sleep(_HEALTH_INTERVAL_S)
+            return
         lease = await self._get_lease()
-        key, value = self._make_key(lease.id), self._value
-        self._changed.is_set = False
+        key = self._make_key(lease.id)
         watched, revision = [key], 0
         if self._written == (lease.id, value):
             try:

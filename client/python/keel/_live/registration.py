@@ -11,7 +11,7 @@ from .._store import Store
 from .callbacks import Callback
 from .instances import WEIGHT_MAX, Instance, encode_instance, to_service_prefix
 from .job import PATIENCE_S, REFUSALS, AsyncHandle, BlockingHandle, Job, log
-from .kept_key import KeptKey
+from .kept_key import KeptKey, Values
 from .releases import check_labels
 
 
@@ -42,7 +42,7 @@ class RegistrationJob(Job):
         self._name, self._value = key, encode_instance(instance)
 
     async def run(self) -> None:
-        self._key = KeptKey(self, lambda _: self._name, self._value, self._health)
+        self._key = KeptKey(self, lambda _: self._name, Values(self._value), self._health)
         self.refreshed.set()
         wait_s = 0 if self.is_outage_known else PATIENCE_S
         self.engine.thread.loop.call_later(wait_s, self._go_on_in_background, wait_s)

@@ -1,18 +1,25 @@
 #include "tests/system/clients/cpp/live.h"
 
+#include <chrono>
 #include <filesystem>
+#include <fstream>
 #include <stdexcept>
+#include <thread>
 
 namespace keel::driver {
 
 namespace {
 
 std::function<bool()> HealthOf(const Json& request) {
-  return [file = request.value("ill_file", ""), checks = 0]() mutable {
-    const bool is_ill = std::filesystem::exists(file);
-    // An exception must count like false.
-    if (is_ill && ++checks % 2 == 1) throw std::runtime_error("the database is down");
-    return !is_ill;
+  return [file = request.value("ill_file", "")] {
+    const auto read = [&file] {
+      std::string illness;
+      std::ifstream(file) >> illness;
+      return illness;
+    };
+    while (read() == "hang") std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    if (read() == "throw") throw std::runtime_error("the database is down");
+    return !std::filesystem::exists(file);
   };
 }
 

@@ -3,13 +3,11 @@
 import collections
 import itertools
 import json
-import pathlib
-import tempfile
 
 from tests.support.adaptive_timeout import wait_for
 from tests.system.clients.drivers import fails
-from tests.system.clients.live.handles import LiveConfig, Resolver, addresses_of, await_equal
-from tests.system.clients.live.layout import LEASE_TTL_S, Prefix, service_value
+from tests.system.clients.live.handles import Resolver, addresses_of, await_equal
+from tests.system.clients.live.layout import LEASE_TTL_S, service_value
 
 A, B, C, D = "10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"
 
@@ -113,22 +111,5 @@ def a_successor_keeps_the_address(client, prefix, gateway):
             wait_for("the successor takes the key back", lambda: json.loads(gateway.read(key) or "{}").get("Weight") == 2)
 
 
-def only_a_healthy_instance_registers_and_reports(client, prefix, gateway):
-    service, keys = service_of(prefix), Prefix(gateway, prefix)
-    keys.apply({"limit": "1"})
-    with tempfile.TemporaryDirectory() as folder:
-        ill = pathlib.Path(folder, "ill")
-        ill.touch()
-
-        def count_keys():
-            return len(gateway.list(f"services/{service}/")), len(keys.reports())
-        with client.create("register", service=service, address=A, ill_file=str(ill)), LiveConfig(client, keys, ill_file=str(ill)):
-            assert count_keys() == (0, 0)
-            for change, count in ((ill.unlink, 1), (ill.touch, 0), (ill.unlink, 1)):
-                change()
-                await_equal(count_keys, (count, count), "the registrations and the reports")
-
-
-SCENARIOS = [only_a_healthy_instance_registers_and_reports,
-             a_registration_comes_back, a_registration_has_the_layout_of_etcd, wrong_names_and_weights_are_refused,
+SCENARIOS = [a_registration_comes_back, a_registration_has_the_layout_of_etcd, wrong_names_and_weights_are_refused,
              picks_follow_the_weights_smoothly, a_resolver_skips_garbage_and_lists_each_address_once, a_successor_keeps_the_address]

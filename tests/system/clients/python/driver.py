@@ -9,8 +9,10 @@ import dataclasses
 import json
 import operator
 import os
+import pathlib
 import sys
 import threading
+import time
 
 import tables
 from google.protobuf.duration_pb2 import Duration
@@ -389,7 +391,22 @@ async def op_current(_, request):
 def health_of(request):
     if "ill_file" not in request:
         return {}
-    return {"is_healthy": lambda: not os.path.exists(request["ill_file"])}
+
+    def read():
+        try:
+            return pathlib.Path(request["ill_file"]).read_text()
+        except FileNotFoundError:
+            return None
+
+    def is_healthy():
+        while read() == "hang":
+            time.sleep(0.05)
+        if read() == "throw":
+            raise RuntimeError("the database is down")
+        return read() is None
+
+    # The event loop must stay free while the function hangs.
+    return {"is_healthy": (lambda: asyncio.to_thread(is_healthy)) if IS_ASYNC else is_healthy}
 
 
 async def op_register(client, request):

@@ -33,6 +33,7 @@ Status ShowInstances(CommandContext& context, const std::string& prefix) {
     std::vector<std::string> problems;
     if (report.rejected.has_value())
       problems.push_back("rejected " + report.rejected->version + ": " + report.rejected->reason);
+    if (report.is_unhealthy) problems.emplace_back("unhealthy");
     if (!report.needs_restart.empty())
       problems.push_back("needs a restart for " + Join(report.needs_restart, ", "));
     table.rows.push_back(

@@ -147,6 +147,11 @@ Result<api::ReleaseAdoption> AwaitAdoption(CommandContext& context, const std::s
         context.terminal().Note("A failover or a pause can hide a crash. Watching for longer.");
         soak_end = settled;
       }
+      // The soak begins again, so that an instance cannot pass between two bouts of illness.
+      if (adoption.unhealthy() > 0 && soak_end.has_value()) {
+        if (now >= deadline) return adoption;
+        soak_end = now + wait.soak;
+      }
       if (is_accepted) {
         if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1)) {
           context.terminal().Note(
@@ -172,11 +177,15 @@ Result<api::ReleaseAdoption> AwaitAdoption(CommandContext& context, const std::s
   return Cancelled("interrupted");
 }
 
-// Too few instances have stopped for an objection, but they may be the first.
-void WarnOfRestarts(const CommandContext& context, const api::ReleaseAdoption& adoption) {
-  if (adoption.stopped() == 0) return;
-  context.terminal().Note("Warning: " + CountInstances(adoption.stopped()) +
-                          " stopped since the last step: see keelctl instances.");
+// These instances cause no objection, but they may be the first signs of a bad candidate.
+void WarnOfInstances(const CommandContext& context, const api::ReleaseAdoption& adoption) {
+  const auto warn = [&](int64_t count, const std::string& words) {
+    if (count == 0) return;
+    context.terminal().Note("Warning: " + CountInstances(count) + words +
+                            ": see keelctl instances.");
+  };
+  warn(adoption.stopped(), " stopped since the last step");
+  warn(adoption.still_unhealthy(), " stayed unhealthy with the candidate");
 }
 
 // Widens or promotes the release after the instances have had their say.
@@ -202,7 +211,7 @@ Result<StepResponse> TakeStepIfAccepted(CommandContext& context, StepRequest req
   }
   if (adoption.chosen() == 0)
     context.terminal().Note("Warning: no running instance has tried the candidate.");
-  WarnOfRestarts(context, adoption);
+  WarnOfInstances(context, adoption);
   return TakeStep(context, request);
 }
 
@@ -282,14 +291,15 @@ Status FinishStep(CommandContext& context, const StepRequest& request, const Ste
   }
   json.Raw("instances", AdoptionJson(*adoption).End());
   if (adoption->objections().empty()) {
-    WarnOfRestarts(context, *adoption);
+    WarnOfInstances(context, *adoption);
     PrintStep(context,
               "It runs on " + CountInstances(adoption->running()) + ", and none has rejected it.",
               json.Bool("aborted", false));
     return {};
   }
   // An abort would take the candidate away before the instances can try it.
-  const bool needs_only_restarts = adoption->objections(0).kind() == Objection::NEEDS_RESTART;
+  const bool needs_only_restarts =
+      adoption->objections(0).kind() == Objection::NEEDS_RESTART && adoption->unhealthy() == 0;
   bool is_aborted = false;
   const std::string ending =
       needs_only_restarts
@@ -397,7 +407,7 @@ constexpr Flag kRolloutSoakFlag = {
     "with --wait, watch the instances for this long; a crash shows after 10s"};
 constexpr Flag kDespiteRejectionFlag = {
     "force", 0, FlagKind::kSwitch, "false",
-    "go on although instances have rejected the candidate, have stopped, or do not run it yet"};
+    "go on although instances reject the candidate, are unhealthy, have stopped, or do not run it"};
 
 constexpr Flag kRolloutStartFlags[] = {
     kRolloutPrefixFlag,

@@ -31,9 +31,11 @@ void AddVersions(const api::DescribeReleaseResponse& config,
   std::map<std::string, int64_t> counts;
   std::map<std::string, int64_t> restarts;
   int64_t rejecting = 0;
+  int64_t unhealthy = 0;
   for (const releases::InstanceReport& report : reports) {
     ++(report.needs_restart.empty() ? counts : restarts)[report.version];
     if (report.rejected.has_value() && report.rejected->version == config.version()) ++rejecting;
+    if (report.is_unhealthy) ++unhealthy;
   }
   screen->text += "The promoted version of " + Printable(screen->prefix) + " is " +
                   config.version() + ", with " + std::to_string(config.keys()) +
@@ -54,6 +56,10 @@ void AddVersions(const api::DescribeReleaseResponse& config,
   if (rejecting > 0) {
     screen->text += "  " + CountInstances(rejecting) +
                     " rejected the promoted version: see keelctl instances.\n";
+  }
+  if (unhealthy > 0) {
+    screen->text += "  " + CountInstances(unhealthy) + (unhealthy == 1 ? " is" : " are") +
+                    " unhealthy: see keelctl instances.\n";
   }
 }
 

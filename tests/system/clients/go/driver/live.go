@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	keel "keel/client"
 	"keel/client/liveconfig"
@@ -13,7 +14,13 @@ import (
 
 func healthOf(illFile string) func() bool {
 	return func() bool {
-		_, err := os.Stat(illFile)
+		illness, err := os.ReadFile(illFile)
+		for ; string(illness) == "hang"; illness, err = os.ReadFile(illFile) {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if string(illness) == "throw" {
+			panic("the database is down")
+		}
 		return err != nil
 	}
 }

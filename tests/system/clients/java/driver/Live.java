@@ -1,5 +1,7 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.List;
@@ -76,7 +78,18 @@ final class Live {
   }
 
   private static boolean isHealthy(JsonNode request) {
-    return !request.has("ill_file") || !Path.of(request.get("ill_file").asText()).toFile().exists();
+    try {
+      Path file = Path.of(request.path("ill_file").asText("/no-such-file"));
+      while (Files.readString(file).equals("hang")) {
+        Thread.sleep(50);
+      }
+      if (Files.readString(file).equals("throw")) {
+        throw new IllegalStateException("the database is down");
+      }
+      return false;
+    } catch (IOException | InterruptedException e) {
+      return true;
+    }
   }
 
   static Resolver resolve(KeelClient client, JsonNode request) {

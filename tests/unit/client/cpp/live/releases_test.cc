@@ -49,12 +49,14 @@ TEST(Releases, ValuesSurviveTheirEncoding) {
                         .base_revision = Revision(41),
                         .targets = {{.percent = 10, .labels = {{"zone", "a"}}}, {.percent = 50}},
                         .note = "\"更多\"\n",
-                        .releaser = "bob"};
+                        .releaser = "bob",
+                        .unhealthy_before = {Instance{.name = "web-1"}.HashName()}};
   EXPECT_EQ(Release::Parse(release.Encode()), release);
   InstanceReport report{.prefix = "shop/", .instance = {.name = "web-1"}, .version = "v"};
   EXPECT_EQ(report.Encode(), R"({"instance":"web-1","labels":{},"prefix":"shop/","version":"v"})");
   EXPECT_EQ(InstanceReport::Parse(report.Encode()), report);
   report.rejected = {.version = "w", .reason = "too small"};
+  report.is_unhealthy = true;
   EXPECT_EQ(InstanceReport::Parse(report.Encode()), report);
 }
 
@@ -67,6 +69,7 @@ TEST(Releases, ReadersIgnoreUnknownFieldsAndRefuseWrongTypes) {
     EXPECT_FALSE(Release::Parse(json).has_value()) << json;
   }
   EXPECT_FALSE(InstanceReport::Parse(R"({"rejected": "no"})").has_value());
+  EXPECT_FALSE(InstanceReport::Parse(R"({"unhealthy": 1})").has_value());
   const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
   EXPECT_TRUE(Release::Parse(R"({"deep": )" + deep + "}").has_value());
 }

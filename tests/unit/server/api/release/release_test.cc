@@ -9,6 +9,7 @@
 
 #include "api/keel/releases.pb.h"
 #include "api/releases/records.h"
+#include "server/api/release/adoption.h"
 #include "tests/unit/server/api/keel_txn.h"
 
 namespace keel::api_test {
@@ -36,6 +37,29 @@ class ReleaseTest : public testing::Test {
                                           .instance = {.name = "web"},
                                           .version = releases::ConfigVersion({{"limit", "6"}})};
     ASSERT_TRUE(cluster_.Put("__keel/instances/shop/@" + key, report.Encode()).status.ok());
+  }
+  // The instance runs the config with this limit.
+  struct Health {
+    std::string name;
+    std::string limit = "6";
+    bool is_unhealthy = true;
+    std::string lease = "";
+  };
+  void ReportHealth(const Health& health) {
+    const releases::InstanceReport report{
+        .prefix = "shop/",
+        .instance = {.name = health.name},
+        .version = releases::ConfigVersion({{"limit", health.limit}}),
+        .is_unhealthy = health.is_unhealthy};
+    const std::string key = "__keel/instances/shop/@" + health.name + health.lease;
+    ASSERT_TRUE(cluster_.Put(key, report.Encode()).status.ok());
+  }
+  api::ReleaseAdoption DescribeAdoption() {
+    api::DescribeReleaseRequest request;
+    request.set_prefix("shop/");
+    return cluster_.Call<api::DescribeReleaseResponse>("/keel.api.Releases/Describe", request)
+        .response.release()
+        .adoption();
   }
   void Delete(const std::string& fields) {
     ASSERT_TRUE(
@@ -110,6 +134,76 @@ TEST_F(ReleaseTest, FewerThanHalfOfTheInstancesMayStop) {
   Delete("key: '__keel/instances/shop/@b'");
   EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("2 of 4 chosen instances have stopped"));
   EXPECT_EQ(Take("step: PROMOTE overruled: STOPPED"), Status());
+}
+
+TEST_F(ReleaseTest, OneUnhealthyInstanceOfThreeObjectsUntilItRecovers) {
+  for (const char* name : {"a", "b", "c"}) ReportHealth({.name = name, .is_unhealthy = false});
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  ReportHealth({.name = "b"});
+  const api::ReleaseAdoption adoption = DescribeAdoption();
+  EXPECT_EQ(adoption.chosen(), 3);
+  EXPECT_EQ(adoption.running(), 2);
+  EXPECT_EQ(adoption.unhealthy(), 1);
+  ASSERT_EQ(adoption.objections_size(), 1);
+  EXPECT_EQ(adoption.objections(0).kind(), api::ReleaseObjection::UNHEALTHY);
+  EXPECT_TRUE(adoption.objections(0).is_temporary());
+  EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("1 chosen instance became unhealthy"));
+  // To overrule the objection once does not excuse the instance.
+  ASSERT_EQ(Take("step: WIDEN target { percent: 100 } overruled: UNHEALTHY"), Status());
+  EXPECT_EQ(DescribeAdoption().unhealthy(), 1);
+  ReportHealth({.name = "b", .is_unhealthy = false});
+  EXPECT_EQ(Take("step: PROMOTE"), Status());
+}
+
+TEST_F(ReleaseTest, AnInstanceThatWasUnhealthyBeforeBlocksNoCandidateAlsoAfterARestart) {
+  ReportHealth({.name = "a", .limit = "5"});
+  for (const std::string limit : {"6", "7"}) {
+    (void)Take("step: ABORT");
+    ASSERT_EQ(
+        Take("step: START target { percent: 100 } values { name: 'limit' value: '" + limit + "' }"),
+        Status());
+    ReportHealth({.name = "a", .limit = limit});
+    EXPECT_EQ(DescribeAdoption().still_unhealthy(), 1);
+    EXPECT_EQ(Take("step: PROMOTE dry_run: true"), Status());
+  }
+  ASSERT_EQ(Take("step: WIDEN target { percent: 100 }"), Status());
+  Delete("key: '__keel/instances/shop/@a'");
+  ReportHealth({.name = "a", .limit = "7", .lease = "2"});
+  cluster_.RunFor(31'000'000);
+  EXPECT_EQ(Take("step: PROMOTE"), Status());
+}
+
+TEST_F(ReleaseTest, AnInstanceThatStartsUnhealthyOnTheCandidateObjects) {
+  for (const char* name : {"a", "b", "c"}) ReportHealth({.name = name, .is_unhealthy = false});
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  Delete("key: '__keel/instances/shop/@a'");
+  ReportHealth({.name = "a", .lease = "2"});
+  ReportHealth({.name = "new"});
+  cluster_.RunFor(31'000'000);
+  EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("2 chosen instances became unhealthy"));
+}
+
+TEST_F(ReleaseTest, TheHealthOfAnInstanceCountsFromTheStepThatChoosesIt) {
+  ReportHealth({.name = "a", .is_unhealthy = false});
+  ReportHealth({.name = "recovers", .limit = "5"});
+  ASSERT_EQ(Take("step: START values { name: 'limit' value: '6' } "
+                 "target { percent: 100 labels { name: 'instance' value: 'a' } }"),
+            Status());
+  ReportHealth({.name = "recovers", .limit = "5", .is_unhealthy = false});
+  ReportHealth({.name = "fails", .limit = "5"});
+  ASSERT_EQ(Take("step: WIDEN target { percent: 100 }"), Status());
+  for (const char* name : {"recovers", "fails"}) ReportHealth({.name = name});
+  const api::ReleaseAdoption adoption = DescribeAdoption();
+  EXPECT_EQ(adoption.still_unhealthy(), 1);
+  ASSERT_EQ(adoption.unhealthy(), 1);
+  EXPECT_EQ(adoption.objections(0).instances(0).name(), "recovers");
+}
+
+TEST_F(ReleaseTest, AReleaseRemembersALimitedNumberOfUnhealthyInstances) {
+  for (size_t i = 0; i <= server_api::kUnhealthyBeforeMax; ++i)
+    ReportHealth({.name = std::string(100, 'x') + std::to_string(i)});
+  ASSERT_EQ(Take(kStartRelease), Status());
+  EXPECT_EQ(DescribeAdoption().unhealthy(), 1);
 }
 
 TEST_F(ReleaseTest, MalformedStepsAreRefused) {

@@ -121,7 +121,7 @@ class DataSourceIT {
   }
 
   @Test
-  void anApplicationWhoseHealthIsDownReportsNothing() throws Exception {
+  void anApplicationWhoseHealthIsDownSaysSo() throws Exception {
     String url = "jdbc:h2:mem:late;DB_CLOSE_DELAY=-1";
     member.write("d/", "greeting=hello", URL + url + ";IFEXISTS=TRUE");
     String[] properties = {
@@ -129,9 +129,10 @@ class DataSourceIT {
     };
     try (var app = member.run(ConnectsOnFirstUse.class, properties)) {
       assertFalse(ApplicationHealth.isUp(app));
-      assertTrue(member.report("d/").isMissingNode());
-      DriverManager.getConnection(url, "sa", "").close();
       member.awaitVersion("d/", app.getBean(KeelConfig.class).status().get(0).version());
+      assertTrue(member.report("d/").path("unhealthy").asBoolean());
+      DriverManager.getConnection(url, "sa", "").close();
+      Member.await(() -> !member.report("d/").has("unhealthy"));
     }
   }
 

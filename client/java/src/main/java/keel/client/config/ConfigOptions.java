@@ -31,7 +31,7 @@ public final class ConfigOptions<T> {
   Consumer<? super T> check = value -> {};
   Consumer<? super ConfigVersion<T>> onChange = version -> {};
   Supplier<? extends Collection<String>> needsRestart = List::of;
-  BooleanSupplier isHealthy = () -> true;
+  BooleanSupplier isHealthy;
   String instance;
   Map<String, String> labels;
   Path cacheDirectory;
@@ -108,7 +108,11 @@ public final class ConfigOptions<T> {
     return this;
   }
 
-  /** Reports the version only while this is true, which is asked every few seconds. */
+  /**
+   * Reports whether this is true, so that a release stops at a candidate that makes the program
+   * unhealthy. It is asked every few seconds. An exception counts as false, and so does a call that
+   * takes more than five seconds.
+   */
   public ConfigOptions<T> whileHealthy(BooleanSupplier isHealthy) {
     this.isHealthy = Objects.requireNonNull(isHealthy);
     return this;

@@ -66,9 +66,9 @@ public final class LiveConfig<T> implements AutoCloseable {
   private final Judge<T> judge;
   private volatile ConfigVersion<T> current;
   private volatile Rejection rejected;
-  // The monitor guards the following fields. The text of the report is null until the config
+  // The monitor guards the following fields. The values of the report are null until the config
   // follows.
-  private String reportText;
+  private KeptKey.Values reportValues;
   private KeptKey report;
   // The first version is saved at the start. This is null if the cluster has not offered it.
   private Offer firstOffer;
@@ -137,7 +137,7 @@ public final class LiveConfig<T> implements AutoCloseable {
               keel,
               "the report under " + INSTANCES + prefix,
               lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
-              reportText,
+              reportValues,
               isHealthy);
     }
   }
@@ -147,7 +147,7 @@ public final class LiveConfig<T> implements AutoCloseable {
    * an application that needs the changes while its start may still fail.
    */
   public synchronized void follow() {
-    if (reportText != null || isClosed) {
+    if (reportValues != null || isClosed) {
       return;
     }
     if (firstOffer != null) {
@@ -156,7 +156,7 @@ public final class LiveConfig<T> implements AutoCloseable {
     } else if (current.fromCache()) {
       LOG.warn("The config {} begins with version {}", prefix, current);
     }
-    reportText = makeReport();
+    reportValues = makeReport();
     worker.start("keel-config", this::runRound, this::closeReport);
   }
 
@@ -332,10 +332,10 @@ public final class LiveConfig<T> implements AutoCloseable {
     }
   }
 
-  private synchronized void setReport(String text) {
-    reportText = text;
+  private synchronized void setReport(KeptKey.Values values) {
+    reportValues = values;
     if (report != null) {
-      report.set(text);
+      report.set(values);
     }
   }
 
@@ -360,7 +360,7 @@ public final class LiveConfig<T> implements AutoCloseable {
         .toList();
   }
 
-  private String makeReport() {
+  private KeptKey.Values makeReport() {
     ObjectNode json = Json.newObject().put("prefix", prefix).put("instance", identity.name());
     json.set("labels", Json.fromLabels(identity.labels()));
     json.put("version", current.version());
@@ -373,6 +373,6 @@ public final class LiveConfig<T> implements AutoCloseable {
     if (!names.isEmpty()) {
       names.forEach(json.putArray("needs_restart")::add);
     }
-    return json.toString();
+    return new KeptKey.Values(json.toString(), json.put("unhealthy", true).toString());
   }
 }

@@ -32,16 +32,19 @@ public final class Registration implements AutoCloseable {
    * for three seconds, the call returns, and the registration goes on in the background.
    */
   public static Registration start(KeelClient keel, String service, ServiceInstance instance) {
-    return start(keel, service, instance, () -> true);
+    return start(keel, service, instance, null);
   }
 
-  /** Lists the instance only while {@code isHealthy} is true, which is asked every few seconds. */
+  /**
+   * Lists the instance only while {@code isHealthy} is true, which is asked every few seconds. Null
+   * stands for an instance that is always healthy.
+   */
   public static Registration start(
       KeelClient keel, String service, ServiceInstance instance, BooleanSupplier isHealthy) {
     String name = Layout.prefixOf(service) + instance.address();
     boolean isReachable = isReachable(keel, name);
-    String value = Layout.encode(instance).toString();
-    var key = new KeptKey(keel, "the registration " + name, lease -> name, value, isHealthy);
+    var values = new KeptKey.Values(Layout.encode(instance).toString(), null);
+    var key = new KeptKey(keel, "the registration " + name, lease -> name, values, isHealthy);
     try {
       if (isReachable) {
         key.awaitFirstPut(FirstContact.CALL_TIMEOUT);

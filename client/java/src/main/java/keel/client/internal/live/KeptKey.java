@@ -3,9 +3,9 @@ package keel.client.internal.live;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import java.util.function.LongFunction;
 import keel.client.Event;
@@ -29,7 +29,11 @@ public final class KeptKey implements AutoCloseable {
   // This also limits the time for which a close waits for the revocation.
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(3);
   private static final Duration HEALTH_INTERVAL = Duration.ofSeconds(3);
+  private static final Duration HEALTH_TIMEOUT = Duration.ofSeconds(5);
   private static final Duration DENIED_PAUSE = Duration.ofSeconds(30);
+
+  /** The health function chooses between these. Null withdraws the key. */
+  public record Values(String healthy, String unhealthy) {}
 
   private final KeelClient keel;
   private final String subject;
@@ -37,35 +41,36 @@ public final class KeptKey implements AutoCloseable {
   private final BooleanSupplier health;
   private final Worker worker;
   private final CompletableFuture<KeelException> firstPut = new CompletableFuture<>();
-  private volatile String value;
+  private volatile Values values;
   private volatile boolean wasPut;
 
   // Only the worker uses the following fields. The key may still hang on an earlier lease.
   private Lease lease;
   private Lease leaseOfKey;
   private boolean hasWarned;
+  private FutureTask<Boolean> healthCall;
   private boolean hasHealthFailed;
 
-  /** Keeps the key while {@code health} is true. Its name may depend on the id of its lease. */
+  /** The key's name may depend on the id of its lease. {@code health} may be null. */
   public KeptKey(
       KeelClient keel,
       String subject,
       LongFunction<String> keyOfLease,
-      String value,
+      Values values,
       BooleanSupplier health) {
     this.health = health;
     this.keel = keel.withTimeout(CALL_TIMEOUT);
     this.subject = subject;
     this.keyOfLease = keyOfLease;
-    this.value = value;
+    this.values = values;
     worker = new Worker(subject);
     worker.start("keel-key", this::runRound, this::revoke);
   }
 
-  /** Changes the value in the background. */
-  public void set(String next) {
-    if (!next.equals(value)) {
-      value = next;
+  /** Changes the values in the background. */
+  public void set(Values next) {
+    if (!next.equals(values)) {
+      values = next;
       worker.wake();
     }
   }
@@ -99,8 +104,10 @@ public final class KeptKey implements AutoCloseable {
 
   private void runRound() {
     worker.clearWakeups();
-    String written = value;
-    if (!isHealthy()) {
+    // The values come first, so that a new version never gets the health of the old one.
+    Values known = values;
+    String written = choose(known);
+    if (written == null) {
       withdraw();
       firstPut.complete(null);
       worker.await(HEALTH_INTERVAL);
@@ -124,28 +131,35 @@ public final class KeptKey implements AutoCloseable {
     wasPut = true;
     firstPut.complete(null);
     worker.noteSuccess();
-    awaitLoss(written, revision);
+    awaitLoss(known, written, revision);
   }
 
+  private String choose(Values known) {
+    return health == null || isHealthy() ? known.healthy() : known.unhealthy();
+  }
+
+  /** A function that hangs counts as false, and is not called again until it has returned. */
   private boolean isHealthy() {
-    var is = new AtomicBoolean();
-    // A function that hangs must not keep the key.
-    var answer = new CompletableFuture<Void>().orTimeout(TTL.toSeconds(), TimeUnit.SECONDS);
-    if (lease != null) {
-      Runnable revoke = lease::close;
-      answer.exceptionallyAsync(
-          unused -> {
-            revoke.run();
-            return null;
-          });
+    if (healthCall != null && !healthCall.isDone()) {
+      return false;
     }
-    Throwable failure = worker.callProgram(() -> is.set(health.getAsBoolean()));
-    answer.complete(null);
-    if (failure != null && !hasHealthFailed) {
-      LOG.warn("The health function of {} has failed", subject, failure);
+    healthCall = new FutureTask<>(health::getAsBoolean);
+    var thread = new Thread(healthCall, "keel-health");
+    thread.setDaemon(true);
+    thread.start();
+    try {
+      boolean is = healthCall.get(HEALTH_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
+      hasHealthFailed = false;
+      return is;
+    } catch (InterruptedException e) {
+      throw new KeelException.Interrupted("the thread was interrupted");
+    } catch (ExecutionException | TimeoutException e) {
+      if (!hasHealthFailed) {
+        LOG.warn("The health function of {} has failed", subject, e);
+      }
+      hasHealthFailed = true;
+      return false;
     }
-    hasHealthFailed = failure != null;
-    return is.get();
   }
 
   private long put(String written) {
@@ -163,7 +177,7 @@ public final class KeptKey implements AutoCloseable {
   }
 
   /** Returns when the key must be put again. */
-  private void awaitLoss(String written, long revision) {
+  private void awaitLoss(Values known, String written, long revision) {
     var isGone = new CompletableFuture<Void>();
     isGone.thenRun(worker::wake);
     try (Watch<Event> watch = watchKey(revision)) {
@@ -177,8 +191,8 @@ public final class KeptKey implements AutoCloseable {
                 })
             .whenComplete((unused, error) -> isGone.complete(null));
       }
-      while (!isGone.isDone() && lease.isAlive() && written.equals(value)) {
-        if (!worker.await(HEALTH_INTERVAL) && !isHealthy()) {
+      while (!isGone.isDone() && lease.isAlive() && known.equals(values)) {
+        if (!worker.await(HEALTH_INTERVAL) && !written.equals(choose(known))) {
           return;
         }
       }

@@ -1,6 +1,8 @@
 #include "server/node/node.h"
 
-#include <optional>
+#include <memory>
+#include <string>
+#include <utility>
 #include <variant>
 
 #include "base/check.h"
@@ -11,26 +13,134 @@ namespace {
 
 constexpr uint64_t kPeriodicTasksEveryUs = 50'000;
 
+// A leader that hears from no majority for two election timeouts resigns, so while it leads, it
+// knows the clocks of a majority.
+constexpr uint64_t kClockElectionTimeouts = 3;
+
+// For this long after it has lost the leadership, a leader that is being stopped still refuses
+// proposals of followers that do not know the new leader yet.
+constexpr uint64_t kLingerHeartbeats = 2;
+
 }  // namespace
+
+Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment environment,
+                                         std::unique_ptr<MemberFiles> files) {
+  const RecoverySources sources{.files = environment.files,
+                                .states = environment.states,
+                                .apply_marker = environment.apply_marker.get(),
+                                .on_log_read = environment.on_log_read,
+                                .check_cluster_is_lost = environment.check_cluster_is_lost};
+  KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
+                        RecoverMember(std::move(options), sources, std::move(files)));
+  const std::string saved_config = member.files->record().config;
+  const auto configs = std::move(member.configs);
+  std::unique_ptr<Node> node(new Node(std::move(environment), std::move(member)));
+  // The state has the newer names and addresses, but it may have none yet.
+  node->members_.Update(saved_config, node->core_.applied());
+  node->members_.Update(node->storage_.machine().membership(), node->core_.applied());
+  for (const auto& [index, entry] : configs) node->members_.OnAppended({&entry, 1});
+  node->PublishStatus();
+  const Clock& clock = *node->environment_.clock;
+  node->status_.SetTimeOffset(clock.WallMs() - clock.MonotonicMs());
+  return node;
+}
+
+// A part may get the address of one that is constructed after it, but uses it only later.
+Node::Node(Environment environment, RecoveredMember member)
+    : options_(std::move(member.options)),
+      environment_(std::move(environment)),
+      core_(options_.raft, std::move(member.core), environment_.trace_sink),
+      steps_({.node = environment_.roles.node,
+              .clock = environment_.clock,
+              .step = [this] { Step(); }}),
+      storage_(StorageLinks(), &member),
+      requests_({.options = options_,
+                 .environment = environment_,
+                 .core = core_,
+                 .steps = steps_,
+                 .leadership = leadership_,
+                 .storage = storage_,
+                 .members = members_,
+                 .clock = cluster_clock_,
+                 .shutdown = shutdown_,
+                 .stamp = [this] { return MakeTimeStamp(); }},
+                member.has_kept_state),
+      outbox_(OutboxOptions()),
+      members_(MembershipOptions()),
+      corruption_(
+          {.core = &core_,
+           .transport = environment_.transport,
+           .propose = [this](Proposal proposal) { requests_.TakeProposals({&proposal, 1}); },
+           .on_failed = [this](const Status& status) { OnFailed(status); }}),
+      cluster_clock_({.self = options_.raft.id,
+                      .clock = environment_.clock,
+                      .silence_ms_max = kClockElectionTimeouts * options_.raft.election_timeout_ms,
+                      .log_time_ms = member.log_time_ms}),
+      shutdown_({.timeout_ms = options_.stop_timeout_ms,
+                 .linger_ms = kLingerHeartbeats * options_.raft.heartbeat_ms}),
+      status_(member.cluster_id) {}
+
+MemberStorage::Links Node::StorageLinks() {
+  const auto on_state_replaced = [this](const std::string& config_entry, Index last) {
+    members_.Update(config_entry, last);
+    corruption_.OnStateReplaced();
+    return members_.membership()->Encode();
+  };
+  const auto on_installed = [this] {
+    requests_.proposals().pending().OnSnapshotInstalled();
+    requests_.reads().OnApplied(view(), NowMs());
+  };
+  return {.options = options_,
+          .environment = environment_,
+          .core = core_,
+          .steps = steps_,
+          .shutdown = shutdown_,
+          .on_persisted = [this](raft::PersistId id) { OnPersisted(id); },
+          .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },
+          .on_state_replaced = on_state_replaced,
+          .on_installed = on_installed,
+          .on_failed = [this](const Status& status) { OnFailed(status); }};
+}
+
+Outbox::Options Node::OutboxOptions() {
+  return {
+      .transport = environment_.transport,
+      .clock = &cluster_clock_,
+      .voided = &storage_.voided(),
+      .retention = &storage_.retention(),
+      .version_max = options_.program_version.version_max,
+      .on_persisted =
+          [this](raft::PersistId id) {
+            if (environment_.on_persisted) environment_.on_persisted(core_, id);
+          },
+      .disk = [this] { return storage_.disk().report(); },
+      .disk_need = [this](NodeId member) { return requests_.proposals().space().NeedOf(member); }};
+}
+
+MembershipManager::Options Node::MembershipOptions() {
+  return {.boot = options_.raft.boot,
+          .program_version = options_.program_version,
+          .rules = options_.reconfig,
+          .core = &core_,
+          .transport = environment_.transport,
+          .propose = [this](raft::ChangeConfig change) { steps_.Add(std::move(change)); },
+          .on_members = environment_.on_members};
+}
 
 // ---- requests, from any thread ----
 
 void Node::Start() {
   Post([this] {
     steps_.Add(raft::Tick{});
-    CatchUp();
+    requests_.CatchUp();
     SchedulePeriodicTasks();
   });
 }
 
-void Node::Read(ReadDone done, ReadWait wait) {
-  Post([this, wait, done = std::move(done)]() mutable { TakeRead(std::move(done), wait); });
-}
-
 void Node::Submit(RequestBatch batch) {
   Post([this, batch = std::move(batch)]() mutable {
-    TakeProposals(batch.proposals);
-    for (ReadDone& done : batch.reads) TakeRead(std::move(done));
+    requests_.TakeProposals(batch.proposals);
+    for (ReadDone& done : batch.reads) requests_.TakeRead(std::move(done));
   });
 }
 
@@ -49,48 +159,23 @@ void Node::TransferLeadership(NodeId target, OnceCallback<raft::TransferOutcome>
 
 void Node::RenewLease(kv::LeaseId id, LeaseQueryDone done) {
   Post([this, id, done = std::move(done)]() mutable {
-    leases_.Add({.lease = id, .renews = true}, std::move(done), NowMs());
+    requests_.leases().Add({.lease = id, .renews = true}, std::move(done), NowMs());
   });
 }
 
 void Node::LeaseRemaining(kv::LeaseId id, LeaseQueryDone done) {
   Post([this, id, done = std::move(done)]() mutable {
-    leases_.Add({.lease = id}, std::move(done), NowMs());
-  });
-}
-
-void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done) {
-  Post([this, piece, done = std::move(done)]() mutable {
-    writer_.Read(
-        {.first = piece.first, .size_bytes_max = piece.size_bytes_max, .is_required = true},
-        [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
-          ReplaceVoided(voided_.list(), entries);
-          std::move(done)(std::move(entries));
-        });
-  });
-}
-
-void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
-  Post([this] { sender_.FreeStalled(); });
-  auto rewrite = [this, executor, done = std::move(done)](const Status& status) mutable {
-    if (!status.ok()) return std::move(done)(status);
-    executor->Post([this, executor, done = std::move(done)]() mutable {
-      defragmentation_.Request(executor, std::move(done));
-    });
-  };
-  AwaitCompaction([this, rewrite = std::move(rewrite)](const Status& status) mutable {
-    if (!status.ok()) return rewrite(status);
-    maintenance_.FreeSpace(std::move(rewrite));
+    requests_.leases().Add({.lease = id}, std::move(done), NowMs());
   });
 }
 
 void Node::OnPeerLost(const Loss& loss) {
   Post([this, loss] {
-    proposals_.pending().OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
+    requests_.proposals().pending().OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
     members_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
     members_.ForgetVersionMax(loss.peer);
-    if (loss.refused) proposals_.space().OnPeerLost(loss.peer);
-    leases_.requests().OnLost(loss.peer);
+    if (loss.refused) requests_.proposals().space().OnPeerLost(loss.peer);
+    requests_.leases().requests().OnLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
     steps_.Add(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
   });
@@ -105,42 +190,12 @@ void Node::OnPeerMessage(NodeId from, PeerMessage message) {
 
 // ---- inputs ----
 
-void Node::TakeProposals(std::span<Proposal> proposals) {
-  if (proposals.empty()) return;
-  proposals_.Add(proposals, NowMs());
-  steps_.ScheduleStep();
-}
-
-void Node::TakeRead(ReadDone done, ReadWait wait) {
-  const bool lacks_store = wait == ReadWait::kForState && !installation_.is_store_usable();
-  if (shutdown_.is_closed() || lacks_store || disk_.is_full()) {
-    return std::move(done)(raft::ReadRefusal::kNoLeader, {});
-  }
-  if (const auto id = reads_.Add(std::move(done), NowMs(), wait)) steps_.AddRead(*id);
-}
-
-// Any linearizable read proves that the state is complete.
-void Node::CatchUp() {
-  if (holds_state() || reads_.size() > 0 || shutdown_.has_begun()) return;
-  TakeRead([](const ReadOutcome&, const ReadTimes&) {});
-}
-
-void Node::ConfirmLeader(LeaseManager::Confirmed done) {
-  ReadDone on_read = [this, done = std::move(done)](const ReadOutcome& outcome,
-                                                    const ReadTimes&) mutable {
-    // The step that has answered the read may also have ended the leadership.
-    const bool leads = core_.role() == raft::Role::kLeader && core_.term() == leadership_.term &&
-                       !std::holds_alternative<raft::ReadRefusal>(outcome);
-    std::move(done)(leads ? std::optional(core_.commit()) : std::nullopt);
-  };
-  Read(std::move(on_read), ReadWait::kForLeader);
-}
-
 void Node::Dispatch(NodeId from, PeerMessage* message) {
   if (shutdown_.is_closed()) {
     // The sender may not know the new leader yet. The refusal proves that its proposals were not
     // executed, so it can send them there.
-    if (auto* forward = std::get_if<Forward>(message)) proposals_.RefuseForward(from, *forward);
+    if (auto* forward = std::get_if<Forward>(message))
+      requests_.proposals().RefuseForward(from, *forward);
     return;
   }
   shutdown_.OnMessage(from);
@@ -149,19 +204,27 @@ void Node::Dispatch(NodeId from, PeerMessage* message) {
     NodeId from;
     void operator()(CoreMessage& m) const { node.OnCoreMessage(from, &m); }
     void operator()(const Forward& m) const {
-      auto batch = node.proposals_.Accept(from, m, node.NowMs());
+      auto batch = node.requests_.proposals().Accept(from, m, node.NowMs());
       if (batch.has_value()) node.steps_.Add(*std::move(batch));
     }
-    void operator()(const ForwardReply& m) const { node.proposals_.OnReply(m, node.NowMs()); }
-    void operator()(SnapshotChunk& m) const { node.installation_.OnChunk(from, std::move(m)); }
-    void operator()(const SnapshotAck& m) const { node.sender_.OnAck(from, m); }
-    void operator()(const LeaseRequest& m) const { node.leases_.OnRequest(from, m); }
-    void operator()(const LeaseReply& m) const { node.leases_.requests().OnReply(from, m); }
+    void operator()(const ForwardReply& m) const {
+      node.requests_.proposals().OnReply(m, node.NowMs());
+    }
+    void operator()(SnapshotChunk& m) const {
+      node.storage_.installation().OnChunk(from, std::move(m));
+    }
+    void operator()(const SnapshotAck& m) const { node.storage_.sender().OnAck(from, m); }
+    void operator()(const LeaseRequest& m) const { node.requests_.leases().OnRequest(from, m); }
+    void operator()(const LeaseReply& m) const {
+      node.requests_.leases().requests().OnReply(from, m);
+    }
     void operator()(const MemberChangeRequest& m) const { node.members_.OnRequest(from, m); }
     void operator()(const MemberChangeReply& m) const { node.members_.OnReply(m); }
     void operator()(const ChainHashes& m) const { node.corruption_.OnHashes(from, m); }
-    void operator()(ValueRequest& m) const { node.value_repair_.OnRequest(from, std::move(m)); }
-    void operator()(ValueReply& m) const { node.value_repair_.OnReply(std::move(m)); }
+    void operator()(ValueRequest& m) const {
+      node.storage_.value_repair().OnRequest(from, std::move(m));
+    }
+    void operator()(ValueReply& m) const { node.storage_.value_repair().OnReply(std::move(m)); }
   };
   std::visit(Visitor{*this, from}, *message);
 }
@@ -172,27 +235,12 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
     // The other clocks may settle the dispute at once, and then no TTL must be refused.
     if (cluster_clock_.is_disputed()) (void)MakeTimeStamp();
     members_.SetVersionMax(from, wrapped->version_max);
-    proposals_.space().OnReport(from, wrapped->disk, NowMs());
+    requests_.proposals().space().OnReport(from, wrapped->disk, NowMs());
   }
   raft::Message& message = wrapped->message;
   // A peer may send only its own messages, not those of other members.
   if (message.from != from) return;
-  if (CarriesVoided(message) && message.term >= core_.term()) {
-    const Result<bool> has_changed =
-        voided_.Follow(message.term, wrapped->voided, core_.log(), core_.commit());
-    if (!has_changed.ok()) return OnFailed(has_changed.status());
-    if (*has_changed) record_.SaveVoided(voided_.list());
-  }
-  if (!wrapped->log_needed_after.IsNone() && message.term >= core_.term()) {
-    retention_.SetNeededAfter(wrapped->log_needed_after);
-  }
-  const bool is_heartbeat = std::holds_alternative<raft::HeartbeatRequest>(message.body);
-  if (is_heartbeat && message.term >= core_.term()) {
-    disk_.SetNeed(wrapped->disk_need);
-    if (disk_.MustDropStore(wrapped->disk_need)) installation_.DropStore();
-  }
-  if (from == core_.leader() && !disk_.TakeMessage(&message, retention_.sizes(), NowMs())) return;
-  if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
+  if (storage_.TakeMessage(wrapped)) steps_.Add(std::move(message));
 }
 
 void Node::OnPersisted(raft::PersistId id) {
@@ -202,20 +250,11 @@ void Node::OnPersisted(raft::PersistId id) {
 }
 
 void Node::OnApplied(AppliedBatch batch) {
-  steps_.Add(raft::Applied{batch.through});
-  const uint64_t now_ms = NowMs();
-  const bool is_slow = apply_times_.OnApplied(&batch, now_ms);
-  if (is_slow && environment_.on_slow_apply) environment_.on_slow_apply(batch);
-  leases_.manager().OnApplied(std::move(batch.leases));
-  for (AppliedBatch::Own& own : batch.own) {
-    proposals_.pending().OnApplied(own.sequence, std::move(own.applied));
-  }
-  proposals_.pending().OnAppliedThrough({batch.through, batch.term}, now_ms);
-  if (reads_.size() > 0) reads_.OnApplied(view(), now_ms);
+  requests_.OnApplied(&batch);
   if (!shutdown_.is_closed()) corruption_.OnOwnHashes(std::move(batch.chain));
   corruption_.OnAlarms(batch.alarms);
   if (!batch.members_changed) return;
-  apply_.Run([this](const StateMachine& machine) {
+  storage_.apply().Run([this](const StateMachine& machine) {
     Post([this, config = machine.membership(), known = machine.store().state().applied] {
       members_.Update(config, known);
       PublishStatus();
@@ -227,22 +266,22 @@ void Node::OnApplied(AppliedBatch batch) {
 
 void Node::Step() {
   KEEL_CHECK(environment_.roles.node->IsCurrent()) << "the core belongs to the node role";
-  const std::span<const raft::Input> inputs = steps_.Take(proposals_.Submit(NowMs()));
+  const std::span<const raft::Input> inputs = steps_.Take(requests_.proposals().Submit(NowMs()));
   if (environment_.on_inputs) environment_.on_inputs(core_, inputs);
   core_.Step(inputs, out_);
   if (environment_.on_step) environment_.on_step(core_, out_);
-  proposals_.OnStep();
+  requests_.proposals().OnStep();
 
   Persist();
   for (raft::Message& message : out_.send_now) outbox_.Send(std::move(message));
   outbox_.SendAfter(out_.after, std::move(out_.send_after_persist));
-  Apply();
-  FinishReads();
-  StartFetches();
+  storage_.Apply(&out_.committed);
+  requests_.FinishReads(out_);
+  storage_.StartFetches(out_);
   ReportResults();
 
   UpdateLeadership();
-  CompactLog();
+  storage_.CompactLog(members_);
   PublishStatus();
   members_.Publish();
   steps_.TickAt(out_.wake_at);
@@ -252,62 +291,17 @@ void Node::Step() {
 void Node::Persist() {
   raft::Persist& persist = out_.persist;
   if (core_.role() == raft::Role::kLeader) {
-    if (voided_.Lead(core_.log())) record_.SaveVoided(voided_.list());
-    leases_.manager().OnAppended(persist.entries);
+    storage_.LeadVoided();
+    requests_.leases().manager().OnAppended(persist.entries);
   }
   if (persist.snapshot.has_value() && !persist.keeps_log) members_.OnLogCleared();
   members_.OnAppended(persist.entries);
-  retention_.OnWrite(persist);
-  installation_.Write(std::move(persist));
-}
-
-void Node::Apply() {
-  if (out_.committed.empty()) return;
-  apply_times_.OnCommitted(out_.committed.back().index, NowMs());
-  ReplaceVoided(voided_.list(), out_.committed);
-  if (!record_.is_saving_voided()) return apply_.Apply(std::move(out_.committed));
-  // A start without the list would think that this member has applied the original commands.
-  record_.AfterVoided(
-      [this, entries = std::move(out_.committed)]() mutable { apply_.Apply(std::move(entries)); });
-}
-
-void Node::FinishReads() {
-  const uint64_t now_ms = NowMs();
-  for (const raft::ReadReady& ready : out_.reads_ready) reads_.OnReady(ready, now_ms);
-  if (!out_.reads_ready.empty()) reads_.OnApplied(view(), now_ms);
-  bool must_retry = false;
-  for (const raft::ReadRefused& refused : out_.reads_refused) {
-    must_retry |= reads_.OnRefused(refused, now_ms);
-  }
-  if (!must_retry) return;
-  // Without a leader, an immediate retry would only loop.
-  environment_.roles.node->PostAfter(kPeriodicTasksEveryUs, [this] { RetryReads(); });
-}
-
-void Node::RetryReads() {
-  if (core_.IsCutOff()) return RefuseWaitingRequests();
-  std::vector<raft::ReadId> ids = reads_.RetryRefused();
-  if (!ids.empty()) steps_.Add(raft::ReadRequest{std::move(ids)});
-}
-
-void Node::StartFetches() {
-  for (const raft::EntriesWanted& wanted : out_.entries_wanted) {
-    // A peer can get a snapshot instead, but only of committed entries.
-    const bool is_required = wanted.peer.IsNone() || wanted.first > core_.commit();
-    writer_.Read({.first = wanted.first,
-                  .size_bytes_max = wanted.size_bytes_max,
-                  .is_required = is_required},
-                 [this, wanted](std::vector<raft::Entry> entries) {
-                   steps_.Add(raft::EntriesFetched{
-                       .peer = wanted.peer, .first = wanted.first, .entries = std::move(entries)});
-                 });
-  }
-  for (const raft::SnapshotWanted& wanted : out_.snapshots_wanted) sender_.Want(wanted, view());
-  sender_.BeginWanted(core_);
+  storage_.Write(&persist);
 }
 
 void Node::ReportResults() {
-  for (const raft::ProposalResult& result : out_.proposals) proposals_.OnResult(result, NowMs());
+  for (const raft::ProposalResult& result : out_.proposals)
+    requests_.proposals().OnResult(result, NowMs());
   for (const raft::ConfigChangeResult& result : out_.config_changes) members_.OnResult(result);
   for (const raft::TransferResult& result : out_.transfers) {
     for (auto& done : std::exchange(transfers_, {})) std::move(done)(result.outcome);
@@ -317,8 +311,8 @@ void Node::ReportResults() {
     if (!continues) shutdown_.OnTransferFailed();
   }
   for (const raft::Notice& notice : out_.notices) {
-    if (notice.kind == raft::NoticeKind::kDamaged) writer_.SetDamaged(true);
-    if (notice.kind == raft::NoticeKind::kHealed) writer_.SetDamaged(false);
+    if (notice.kind == raft::NoticeKind::kDamaged) storage_.log().SetDamaged(true);
+    if (notice.kind == raft::NoticeKind::kHealed) storage_.log().SetDamaged(false);
     if (environment_.on_notice) environment_.on_notice(notice);
   }
 }
@@ -329,28 +323,16 @@ void Node::UpdateLeadership() {
   const Leadership now{leads ? core_.id() : core_.leader(), core_.term(), leads};
   if (now == leadership_) return;
   const Leadership old = std::exchange(leadership_, now);
-  proposals_.OnLeaderChanged(old.leader, NowMs());
+  requests_.proposals().OnLeaderChanged(old.leader, NowMs());
   if (!old.leader.IsNone()) members_.OnLeaderLost(old.leader, UnknownReason::kLeaderChanged);
-  leases_.SetLeader(now.leader, leads ? now.term : Term());
-  if (!leads) sender_.Clear();
-  retention_.ForgetFollowers();
-  disk_.OnLeaderChanged(leads);
+  requests_.leases().SetLeader(now.leader, leads ? now.term : Term());
+  if (!leads) storage_.sender().Clear();
+  storage_.retention().ForgetFollowers();
+  storage_.disk().OnLeaderChanged(leads);
   UpdateAdmission();
   if (old.is_own && !leads) shutdown_.OnLeadershipLost(NowMs());
-  if (!now.leader.IsNone()) RetryReads();
-  if (proposals_.HasWaiting(NowMs())) steps_.ScheduleStep();
-}
-
-// Deletes on disk what the core has dropped from the log, after saving the config that is valid at
-// the new base.
-void Node::CompactLog() {
-  const raft::Position base = core_.log().base();
-  if (!retention_.MoveBase(base.index)) return;
-  sender_.OnLogCompacted(base.index);
-  record_.SaveConfig(base, core_.configs().At(base.index)->Encode(members_.membership()->Encode()),
-                     [this, base] {
-                       if (!shutdown_.is_closed()) writer_.Compact(base);
-                     });
+  if (!now.leader.IsNone()) requests_.RetryReads();
+  if (requests_.proposals().HasWaiting(NowMs())) steps_.ScheduleStep();
 }
 
 void Node::PublishStatus() {
@@ -360,17 +342,17 @@ void Node::PublishStatus() {
                .health = core_.health(),
                .is_state_lost = core_.state_lost(),
                .leader = leadership_.leader,
-               .had_leader_lately = core_.HadLeaderLately() && !disk_.is_full(),
+               .had_leader_lately = core_.HadLeaderLately() && !storage_.disk().is_full(),
                .term = core_.term(),
                .last = core_.log().last().index,
                .commit = core_.commit(),
                .delivered = core_.delivered(),
                .applied = core_.applied(),
                .log_base = core_.log().base().index,
-               .log_bytes = writer_.size_bytes(),
-               .disk_need = disk_.need(),
-               .is_disk_full = disk_.is_full(),
-               .must_shorten_history = proposals_.space().must_shorten_history(),
+               .log_bytes = storage_.log().size_bytes(),
+               .disk_need = storage_.disk().need(),
+               .is_disk_full = storage_.disk().is_full(),
+               .must_shorten_history = requests_.proposals().space().must_shorten_history(),
                .config = core_.configs().At(core_.log().last().index),
                .committed_config = core_.configs().At(core_.commit()),
                .membership = members_.membership()});
@@ -394,57 +376,37 @@ void Node::SchedulePeriodicTasks() {
 
 void Node::RunPeriodicTasks() {
   const uint64_t now_ms = NowMs();
-  proposals_.pending().Settle(now_ms);
-  reads_.Expire(now_ms);
-  if (core_.IsCutOff()) RefuseWaitingRequests();
-  CatchUp();
+  requests_.Expire(now_ms);
+  requests_.CatchUp();
   members_.Settle();
-  sender_.RunPeriodicTasks();
-  installation_.RunPeriodicTasks(leadership_.leader, now_ms);
+  storage_.sender().RunPeriodicTasks();
+  storage_.installation().RunPeriodicTasks(leadership_.leader, now_ms);
   if (shutdown_.is_closed()) return;
-  leases_.requests().RunPeriodicTasks(now_ms);
-  if (installation_.is_store_usable()) maintenance_.Advance();
-  maintenance_.FlushWhenIdle(core_.log().last().index);
-  value_repair_.RequestDamaged(core_.config());
+  requests_.leases().requests().RunPeriodicTasks(now_ms);
+  storage_.Maintain();
   const kv::TimeStamp stamp = MakeTimeStamp();
   status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);
-  expiry_.RunPeriodicTasks(stamp);
+  requests_.expiry().RunPeriodicTasks(stamp);
   UpdateAdmission();
-  if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
-  if (apply_.CheckProgress()) {
+  if (requests_.proposals().HasWaiting(now_ms)) steps_.ScheduleStep();
+  if (storage_.apply().CheckProgress()) {
     steps_.Add(raft::Applied{});
-    proposals_.pending().OnApplyProgress(core_.commit(), now_ms);
+    requests_.proposals().pending().OnApplyProgress(core_.commit(), now_ms);
   }
-  if (leadership_.is_own) retention_.TrackFollowers(core_.peers(), core_.applied(), now_ms);
-  if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
+  if (leadership_.is_own)
+    storage_.retention().TrackFollowers(core_.peers(), core_.applied(), now_ms);
+  if (storage_.retention().BeginCheck(now_ms))
+    storage_.RequestLogCompaction(requests_.proposals().space().skipped());
   MaybeFinishStop();
-}
-
-// Other members have a leader, so the clients are better off there.
-void Node::RefuseWaitingRequests() {
-  proposals_.pending().DropHeld();
-  reads_.EndRefused(NowMs());
-  leases_.requests().EndAll();
-}
-
-void Node::RequestLogCompaction() {
-  const Index durable = apply_.machine().durable();
-  if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  const auto now = view();
-  const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
-  const bool has_archive = address == nullptr ? options_.expects_archive : !address->text.empty();
-  retention_.TrackArchive(has_archive ? apply_.machine().archived() : durable, NowMs());
-  const Index target = retention_.Target(durable, proposals_.space().skipped());
-  if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }
 
 void Node::UpdateAdmission() {
   if (!leadership_.is_own) return;
-  const NodeId successor =
-      proposals_.space().Update({core_.config(), core_.peers(), retention_.sizes(), disk_.report(),
-                                 alarms(), NowMs(), core_.IsStateIntact()});
-  disk_.SetNeed(proposals_.space().NeedOf(id()));
-  proposals_.LowerOrphanedAlarm(NowMs());
+  const NodeId successor = requests_.proposals().space().Update(
+      {core_.config(), core_.peers(), storage_.retention().sizes(), storage_.disk().report(),
+       alarms(), NowMs(), core_.IsStateIntact()});
+  storage_.disk().SetNeed(requests_.proposals().space().NeedOf(id()));
+  requests_.proposals().LowerOrphanedAlarm(NowMs());
   if (!successor.IsNone()) steps_.Add(raft::TransferLeadership{successor});
 }
 
@@ -470,9 +432,10 @@ void Node::OnFailed(const Status& status) {
 
 void Node::MaybeFinishStop() {
   if (!shutdown_.has_begun() || shutdown_.is_closed()) return;
-  const Shutdown::Progress progress{.is_leader = leadership_.is_own,
-                                    .has_requests = pending().size() > 0 || reads_.size() > 0,
-                                    .now_ms = NowMs()};
+  const Shutdown::Progress progress{
+      .is_leader = leadership_.is_own,
+      .has_requests = pending().size() > 0 || requests_.reads().size() > 0,
+      .now_ms = NowMs()};
   if (!shutdown_.MustWait(core_.config(), progress)) FinishStop();
 }
 
@@ -480,21 +443,16 @@ void Node::FinishStop() {
   shutdown_.Close();
   steps_.Shutdown();
   outbox_.Clear();
-  record_.Shutdown();
-  installation_.Shutdown();
-  value_repair_.Shutdown();
-  leases_.Shutdown();
-  proposals_.pending().Shutdown();
-  reads_.Shutdown();
-  maintenance_.Shutdown();
+  storage_.record().Shutdown();
+  storage_.installation().Shutdown();
+  storage_.value_repair().Shutdown();
+  requests_.leases().Shutdown();
+  requests_.proposals().pending().Shutdown();
+  requests_.reads().Shutdown();
+  storage_.maintenance().Shutdown();
   members_.Shutdown();
-  writer_.Close([this](Status log) {
-    apply_.Close([this, log = std::move(log)](const Status& state) {
-      const bool is_clean = log.ok() && state.ok() && shutdown_.has_begun() && holds_state();
-      if (!is_clean) return shutdown_.Finish(log.ok() ? state : log);
-      record_.MarkStop(view()->applied(), [this] { shutdown_.Finish({}); });
-    });
-  });
+  storage_.Close([this] { return shutdown_.has_begun() && holds_state(); },
+                 [this](const Status& status) { shutdown_.Finish(status); });
 }
 
 }  // namespace keel::node

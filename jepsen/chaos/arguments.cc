@@ -30,12 +30,11 @@ DEFINE_string(
     "kernel cuts and slows down (nft, tc); this needs root or user namespaces. With "
     "\"packets\", this tool also forwards every packet; \"namespaces\" does that too if a "
     "fault needs netem and the kernel lacks it");
-DEFINE_string(
-    attach, "",
-    "LIST: test running servers at these client addresses, with only the faults that need "
-    "no control of the server processes");
 DEFINE_bool(mutants, false, "run servers with known bugs, and report which bugs were found");
 DEFINE_string(out, "", "DIR: save the report, the logs and the histories here");
+// These two are for the test of upgrades, which runs the servers itself; see attach.h.
+DEFINE_string(attach, "", "");
+DEFINE_string(attach_beside, "", "");
 
 namespace keel::jepsen {
 namespace {
@@ -161,6 +160,7 @@ Result<ChaosArguments> ArgumentsOfFlags() {
   if (flags::IsGiven("attach")) {
     KEEL_ASSIGN_OR_RETURN(arguments.attached, Endpoints(FLAGS_attach));
     arguments.nodes = arguments.attached.size();
+    arguments.prefixes_beside = SplitList(FLAGS_attach_beside);
   }
   return arguments;
 }

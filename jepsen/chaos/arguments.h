@@ -23,6 +23,7 @@ struct ChaosArguments {
   NetworkKind network = NetworkKind::kLoopback;
   // client addresses of running servers; if empty, the run starts its own
   std::vector<net::Address> attached;
+  std::vector<std::string> prefixes_beside;  // of the other keys that attached servers may hold
   // path of the server program; if empty, the run looks beside keel-jepsen or on the PATH
   std::string server;
   std::vector<std::string> faults;

@@ -1,5 +1,7 @@
 #include "jepsen/chaos/attach.h"
 
+#include <algorithm>
+
 #include "base/table_prefixes.h"
 #include "jepsen/workload/workload.h"
 
@@ -32,18 +34,25 @@ std::vector<std::string> PrefixesOfRun(const ChaosArguments& arguments) {
 }  // namespace
 
 Status CheckNoKeys(const ChaosArguments& arguments, FaultContext* arena) {
-  for (const std::string& prefix : PrefixesOfRun(arguments)) {
-    etcdserverpb::RangeRequest request = RangeOfPrefix(prefix);
-    request.set_count_only(true);
+  etcdserverpb::RangeRequest request;
+  request.set_key(std::string(1, '\0'));
+  request.set_range_end(request.key());
+  request.set_keys_only(true);
+  request.set_limit(1);
+  while (true) {
     KEEL_ASSIGN_OR_RETURN(const auto found, SendToAny<etcdserverpb::RangeResponse>(
                                                 arena, "/etcdserverpb.KV/Range", request));
-    if (found.count() > 0) {
-      return FailedPrecondition("found " + std::to_string(found.count()) +
-                                " keys with the prefix " + prefix +
-                                ", which the workload needs for itself: delete them first");
+    if (found.kvs().empty()) return {};
+    const std::string& key = found.kvs(0).key();
+    const auto prefix =
+        std::ranges::find_if(arguments.prefixes_beside,
+                             [&key](const std::string& each) { return key.starts_with(each); });
+    if (prefix == arguments.prefixes_beside.end()) {
+      return FailedPrecondition("the store holds the key " + key +
+                                ", and a run may compact its whole history: use an empty store");
     }
+    request.set_key(RangeOfPrefix(*prefix).range_end());
   }
-  return {};
 }
 
 Status RemoveKeys(const ChaosArguments& arguments, FaultContext* arena) {

@@ -1,5 +1,6 @@
-// Setup and cleanup of a run on servers that it did not start. Such a run uses only keys with the
-// prefixes of its workloads and deletes these keys at the end.
+// Setup and cleanup of a run on servers that it did not start (--attach). Only the test of upgrades
+// needs this, so the help does not offer it: such a run has no TLS, no login and no partition
+// between members, and it may compact the history of all keys.
 #pragma once
 
 #include "jepsen/chaos/arguments.h"
@@ -7,8 +8,7 @@
 
 namespace keel::jepsen {
 
-// Returns an error if keys with the prefixes of the workloads exist, because the run would take
-// them for its own.
+// Returns an error if the store has a key outside the prefixes that --attach-beside names.
 Status CheckNoKeys(const ChaosArguments& arguments, FaultContext* arena);
 // Deletes all keys with the prefixes of the workloads.
 Status RemoveKeys(const ChaosArguments& arguments, FaultContext* arena);

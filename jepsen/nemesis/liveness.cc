@@ -45,13 +45,13 @@ class RepeatedRequest {
   Status status_ = Unavailable("no reply");
 };
 
-// On servers that the tool has not started, the write leaves no key.
+// On servers that the tool has not started, the write is in the branch that never runs.
 etcdserverpb::TxnRequest MakeProbeWrite(const Cluster& cluster) {
   etcdserverpb::TxnRequest write;
   if (cluster.options().attached.empty()) {
     ThenPut(&write, "/chaos/probe", "");
   } else {
-    write.add_success()->mutable_request_delete_range()->set_key("/chaos/probe");
+    write.add_failure()->mutable_request_delete_range()->set_key("/chaos/probe");
   }
   return write;
 }

@@ -72,7 +72,7 @@ std::string Describe(std::string_view file) {
   gflags::GetAllFlags(&all);
   std::string text;
   for (const gflags::CommandLineFlagInfo& flag : all) {
-    if (flag.filename != file) continue;
+    if (flag.filename != file || flag.description.empty()) continue;
     std::string usage = "--" + flag.name;
     std::replace(usage.begin(), usage.end(), '_', '-');
     std::string description = flag.description;

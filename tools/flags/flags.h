@@ -32,6 +32,7 @@ struct OnMistake {
 [[nodiscard]] bool IsGiven(const char* name);
 
 // Lists the flags with their descriptions, and with those defaults that are not 0, false or empty.
+// It leaves out flags without a description, which are for our own tests.
 [[nodiscard]] std::string Describe(std::string_view file);
 
 }  // namespace keel::flags

@@ -127,7 +127,7 @@ def upgrade_under_load(cluster, rounds_back):
     with (Program(cluster.directory, "client_load", "--mode=coroutines", f"--endpoints={endpoints}", "--seconds=0", "--count=0",
                   "--in_flight=4") as libkeel,
           Program(cluster.directory, "keel-jepsen", f"--attach={endpoints}", "--time=15", "--rate=200", f"--seed={SEED}",
-                  "--faults=partition-clients", f"--workload={WORKLOADS}") as checker):
+                  "--attach-beside=coroutines/,next/", "--faults=partition-clients", f"--workload={WORKLOADS}") as checker):
         operator = Operator(cluster, libkeel, checker)
         first, *others = cluster.members
         operator.await_load(first)

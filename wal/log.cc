@@ -33,6 +33,57 @@ uint64_t RoundUpToPage(uint64_t bytes) {
 
 }  // namespace
 
+// ---- the start ----
+
+Result<std::unique_ptr<Log>> Log::Begin(FileSystem* files, const LogOptions& options, Start start) {
+  Recovered recovered = start.recovered;
+  const std::optional<Position> reset_to = start.reset_to;
+  std::unique_ptr<Log> log(new Log(files, options, std::move(start)));
+  KEEL_RETURN_IF_ERROR(log->pool_.MakeDirectory());
+  KEEL_RETURN_IF_ERROR(log->ContinueRecovered(std::move(recovered)));
+  if (reset_to.has_value()) KEEL_RETURN_IF_ERROR(log->BeginAnew(*reset_to));
+  return log;
+}
+
+Log::Log(FileSystem* files, const LogOptions& options, Start start)
+    : files_(files),
+      options_(options),
+      salt_(start.salt),
+      pool_(files, options, std::move(start.recovered.spares)),
+      map_(std::move(start.recovered.map)),
+      next_sequence_(start.recovered.next_sequence) {}
+
+Log::~Log() = default;
+
+Status Log::ContinueRecovered(Recovered recovered) {
+  NewSegment wanted = {.last = map_.last(), .base = map_.base()};
+  std::vector<RecoveredSegment>& found = recovered.segments;
+  bool has_known_end = !recovered.report.damage && !recovered.report.torn_tail;
+  if (!found.empty() && found.back().end_offset == kFirstRecordOffset) {
+    // The newest segment has no records. It is replaced, so that repeated restarts do not add
+    // segments.
+    wanted.previous = found.back().header.previous;
+    recovered.garbage.push_back(found.back().header.sequence);
+    found.pop_back();
+    has_known_end = false;  // an earlier start may have cut the log
+  } else if (!found.empty()) {
+    const RecoveredSegment& newest = found.back();
+    wanted.previous = {newest.header.sequence, newest.end_offset, newest.end_checksum};
+  }
+  for (const RecoveredSegment& segment : found) {
+    segments_.push_back({segment.header, segment.path, segment.size_bytes, nullptr});
+  }
+  const uint64_t abandoned_end = found.empty() ? 0 : found.back().end_offset;
+  if (!found.empty()) KEEL_RETURN_IF_ERROR(MakeDurable(files_, found.back()));
+  KEEL_RETURN_IF_ERROR(BeginSegment(wanted, nullptr));
+  for (uint64_t sequence : recovered.garbage) KEEL_RETURN_IF_ERROR(pool_.GiveUp({sequence}));
+  for (const std::string& name : recovered.unusable_spares) {
+    KEEL_RETURN_IF_ERROR(files_->Remove(pool_.PathOf(name)));
+  }
+  KEEL_RETURN_IF_ERROR(pool_.SyncNames());
+  return abandoned_end == 0 ? Status() : ShrinkAbandoned(has_known_end);
+}
+
 // ---- writing ----
 
 Status Log::Failed(Status status) {

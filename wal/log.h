@@ -134,12 +134,10 @@ class Log {
 
   Log(FileSystem* files, const LogOptions& options, Start start);
 
-  Status MakeDirectory();
   // Begins the segment that continues the recovered log, and only then removes files that are not
   // part of the log. Until the new header is durable, the old files are the only evidence of what
   // the log contained.
   Status ContinueRecovered(Recovered recovered);
-  Status MakeDurable(const RecoveredSegment& newest);
   Status ShrinkAbandoned(bool has_known_end);
   Status BeginAnew(const Position& base);
 

@@ -458,4 +458,21 @@ Result<Recovered> Recover(FileSystem* files, const LogOptions& options, LogVisit
   }
 }
 
+Status MakeDurable(FileSystem* files, const RecoveredSegment& newest) {
+  std::string bytes(newest.end_offset - std::min(newest.proven_offset, newest.end_offset), '\0');
+  const uint64_t offset = newest.end_offset - bytes.size();
+  KEEL_ASSIGN_OR_RETURN(const auto found,
+                        files->OpenReadable(newest.path, AccessPattern::kSequential));
+  KEEL_ASSIGN_OR_RETURN(const size_t count, found->ReadAt(offset, bytes));
+  if (count != bytes.size()) {
+    return DataLoss(
+        newest.path +
+        " became shorter after it was read: make sure that no other process uses the directory");
+  }
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenWritable(newest.path, OpenMode::kExisting));
+  const std::string_view piece = bytes;
+  if (!bytes.empty()) KEEL_RETURN_IF_ERROR(file->WriteAt(offset, {&piece, 1}));
+  return file->Sync();
+}
+
 }  // namespace keel::wal

@@ -119,4 +119,10 @@ struct Recovered {
 [[nodiscard]] Result<Recovered> Recover(FileSystem* files, const LogOptions& options,
                                         LogVisitor* visitor, const Position& state = {});
 
+// Writes and syncs the last batch again. The process that wrote it may have died before the sync,
+// or because the sync failed. Then recovery has read the batch from the page cache, and a power
+// failure would still lose it, although the log treats it as durable from now on. A sync alone
+// would not be enough: after a failed sync the kernel considers the pages clean.
+[[nodiscard]] Status MakeDurable(FileSystem* files, const RecoveredSegment& newest);
+
 }  // namespace keel::wal

@@ -72,6 +72,14 @@ Status SegmentPool::GiveUp(const GivenUp& segment) {
   return {};
 }
 
+Status SegmentPool::MakeDirectory() {
+  KEEL_ASSIGN_OR_RETURN(const bool exists, files_->Exists(options_.directory));
+  if (!exists) KEEL_RETURN_IF_ERROR(files_->CreateDirectory(options_.directory));
+  // The directory is also synced if it exists, because an earlier start may have crashed before
+  // this sync.
+  return files_->SyncDirectory(DirectoryOf(options_.directory));
+}
+
 Status SegmentPool::SyncNames() {
   if (!KEEL_MUTANT(kWalNoDirectorySync43)) {
     KEEL_RETURN_IF_ERROR(files_->SyncDirectory(options_.directory));

@@ -24,6 +24,9 @@ class SegmentPool {
   // `spares` are the names of the existing spare files. Borrows `files`.
   SegmentPool(FileSystem* files, const LogOptions& options, std::vector<std::string> spares);
 
+  // Creates the log's directory if it is missing, and makes its name durable.
+  Status MakeDirectory();
+
   // Returns a file of at least `size_bytes` for segment `sequence`, under the segment's name, which
   // is not durable yet. Returns RESOURCE_EXHAUSTED if the disk is full; nothing has changed then.
   struct Need {

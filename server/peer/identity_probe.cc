@@ -84,4 +84,18 @@ void IdentityProbe::End(Result<node::MemberDescription> answer) {
   options_.done(std::move(answer));
 }
 
+void IdentityProbes::Start(IdentityProbe::Options options,
+                           OnceCallback<Result<node::MemberDescription>> done) {
+  const uint64_t number = next_number_++;
+  options.done = [this, number,
+                  executor = options.dialing.executor](Result<node::MemberDescription> answer) {
+    executor->Post(alive_.Guard([this, number, answer = std::move(answer)]() mutable {
+      auto ended = running_.extract(number);
+      if (!ended.empty()) std::move(ended.mapped().done)(std::move(answer));
+    }));
+  };
+  running_.emplace(number,
+                   Running{std::make_unique<IdentityProbe>(std::move(options)), std::move(done)});
+}
+
 }  // namespace keel::peers

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -81,6 +82,25 @@ class IdentityProbe {
   TimerId timer_;
   std::unique_ptr<net::Dialer> dialer_;
   std::unique_ptr<net::Connection> connection_;
+  net::LifetimeToken alive_;
+};
+
+// Owns the probes that are running, and destroys each one after its answer.
+class IdentityProbes {
+ public:
+  // `done` replaces that of the options. It runs in a task of its own, so it may start probes.
+  void Start(IdentityProbe::Options options, OnceCallback<Result<node::MemberDescription>> done);
+  // Ends all probes without an answer.
+  void Clear() { running_.clear(); }
+
+ private:
+  struct Running {
+    std::unique_ptr<IdentityProbe> probe;
+    OnceCallback<Result<node::MemberDescription>> done;
+  };
+
+  std::map<uint64_t, Running> running_;
+  uint64_t next_number_ = 1;
   net::LifetimeToken alive_;
 };
 

@@ -8,7 +8,6 @@
 #include "net/io/url.h"
 #include "server/log/log.h"
 #include "server/node/messages/wire.h"
-#include "server/peer/identity_probe.h"
 #include "server/peer/link_log.h"
 
 namespace keel::peers {
@@ -34,11 +33,6 @@ struct PeerTransport::Peer {
   // The last refusal and the last failure that were logged.
   Refusal last_refusal = Refusal::kNone;
   std::string last_failure;
-};
-
-struct PeerTransport::IdentityProbe {
-  std::unique_ptr<peers::IdentityProbe> session;
-  OnceCallback<Result<node::MemberDescription>> done;
 };
 
 Result<std::unique_ptr<PeerTransport>> PeerTransport::Start(TransportOptions options,
@@ -104,7 +98,7 @@ void PeerTransport::Leave() {
   for (const auto& [id, peer] : peers_) executor_->Cancel(peer->report_timer);
   peers_.clear();
   incoming_.clear();
-  identity_probes_.clear();
+  identity_probes_.Clear();
 }
 
 // ---- who there is ----
@@ -476,22 +470,12 @@ void PeerTransport::OnIncomingClosed(uint64_t number, const Status& why) {
 
 void PeerTransport::Probe(const node::MemberInfo& peer,
                           OnceCallback<Result<node::MemberDescription>> done) {
-  const uint64_t number = next_identity_probe_++;
-  auto probe = std::make_unique<IdentityProbe>();
-  probe->done = std::move(done);
-  probe->session = std::make_unique<peers::IdentityProbe>(peers::IdentityProbe::Options{
-      .dialing = DialingEnvironment(),
-      .clock = environment_.clock,
-      .receive_buffer = receive_buffer_,
-      .addresses = AddressesOf(peer.id, peer.peer_urls),
-      .timeout_us = options_.identity_timeout_us,
-      .done = [this, number](Result<node::MemberDescription> answer) {
-        executor_->Post(alive_.Guard([this, number, answer = std::move(answer)]() mutable {
-          auto node = identity_probes_.extract(number);
-          if (!node.empty()) std::move(node.mapped()->done)(std::move(answer));
-        }));
-      }});
-  identity_probes_.emplace(number, std::move(probe));
+  identity_probes_.Start({.dialing = DialingEnvironment(),
+                          .clock = environment_.clock,
+                          .receive_buffer = receive_buffer_,
+                          .addresses = AddressesOf(peer.id, peer.peer_urls),
+                          .timeout_us = options_.identity_timeout_us},
+                         std::move(done));
 }
 
 }  // namespace keel::peers

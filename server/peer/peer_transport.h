@@ -36,6 +36,7 @@
 #include "server/peer/accept_session.h"
 #include "server/peer/certificate_rules.h"
 #include "server/peer/handshake.h"
+#include "server/peer/identity_probe.h"
 #include "server/peer/peer_link.h"
 
 namespace keel::peers {
@@ -118,7 +119,6 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
  private:
   struct Peer;
-  struct IdentityProbe;
   struct Incoming {
     std::unique_ptr<net::Connection> connection;
     std::string address;
@@ -162,8 +162,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   std::map<uint64_t, Incoming> incoming_;
   net::ConnectionLimit strangers_{options_.connections_max};
   uint64_t next_incoming_ = 1;
-  std::map<uint64_t, std::unique_ptr<IdentityProbe>> identity_probes_;
-  uint64_t next_identity_probe_ = 1;
+  IdentityProbes identity_probes_;
   uint64_t refused_ = 0;
   std::vector<node::MemberInfo> early_callers_;
   std::map<std::string, uint64_t> old_calls_us_;

@@ -6,7 +6,6 @@
 #include <list>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +18,7 @@
 #include "net/rpc/error_details.h"
 #include "net/services/connect_messages.h"
 #include "net/services/json_messages.h"
+#include "net/services/pool_turns.h"
 
 namespace keel::net {
 
@@ -161,48 +161,12 @@ class HttpGateway::Core final : private CallSink {
     if (size != JsonSize::kLarge) {
       return Run(id, ReadMessages(call->route.descriptor, std::exchange(call->body, {})));
     }
-    AwaitPool(id);
-  }
-
-  void AwaitPool(CallId id) {
-    for_pool_.insert(id);
-    if (!is_pool_busy_) ConvertNextOnPool(id.connection);
-  }
-
-  // The pool gets one message at a time, so connections take turns, and a closed one adds no work.
-  void ConvertNextOnPool(ConnectionId previous) {
-    is_pool_busy_ = !for_pool_.empty();
-    if (!is_pool_busy_) return;
-    const auto next = for_pool_.upper_bound({previous, StreamId(last_call_)});
-    const CallId id = next == for_pool_.end() ? *for_pool_.begin() : *next;
-    for_pool_.erase(id);
-    GatewayCall& call = calls_.at(id);
-    const MethodDescriptor* const method = call.route.descriptor;
-    if (call.is_open) {
-      return RunOnPool(
-          [method, body = std::exchange(call.body, {})] { return ReadMessages(method, body); },
-          [this, id](Result<std::vector<std::string>> requests) {
-            Run(id, std::move(requests));
-            ConvertNextOnPool(id.connection);
-          });
-    }
-    RunOnPool(
-        [method, reply = std::exchange(call.reply, {})] {
-          return JsonResponse(method->output_type(), reply.view());
-        },
-        [this, id](HttpResponse response) {
-          if (calls_.contains(id)) Respond(id, std::move(response));
-          ConvertNextOnPool(id.connection);
-        });
-  }
-
-  // Passes the result of `work` to `then` on this thread, unless the gateway is gone by then.
-  template <class Work, class Then>
-  void RunOnPool(Work work, Then then) {
-    options_.pool->Post([executor = options_.executor, work = std::move(work),
-                         guarded = alive_.Guard(std::move(then))] {
-      executor->Post([done = guarded, result = work()]() mutable { done(std::move(result)); });
-    });
+    pool_.Add(id,
+              [this, id, method = call->route.descriptor, body = std::exchange(call->body, {})] {
+                return [this, id, requests = ReadMessages(method, body)]() mutable {
+                  Run(id, std::move(requests));
+                };
+              });
   }
 
   void Run(CallId id, Result<std::vector<std::string>> requests) {
@@ -361,7 +325,12 @@ class HttpGateway::Core final : private CallSink {
   void Convert(CallId id, GatewayCall* call) {
     if (!call->route.is_connect && call->reply.size() > kInlineBytesMax) {
       call->ReportMemory();
-      return AwaitPool(id);
+      return pool_.Add(id, [this, id, type = call->route.descriptor->output_type(),
+                            reply = std::exchange(call->reply, {})] {
+        return [this, id, response = JsonResponse(type, reply.view())]() mutable {
+          if (calls_.contains(id)) Respond(id, std::move(response));
+        };
+      });
     }
     const Payload reply = std::exchange(call->reply, {});
     Respond(id, call->route.is_connect
@@ -409,7 +378,7 @@ class HttpGateway::Core final : private CallSink {
   void Close(CallId id, GatewayCall* call, Code code) {
     call->is_open = false;
     options_.executor->Cancel(call->timeout);
-    for_pool_.erase(id);
+    pool_.Remove(id);
     if (call->turn.has_value()) waiting_.erase(*call->turn);
     if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
   }
@@ -424,7 +393,7 @@ class HttpGateway::Core final : private CallSink {
       Close(id, call, Code::kCancelled);
       call->is_cancelled = true;
     }
-    for_pool_.erase(id);
+    pool_.Remove(id);
     ended_.push_back(calls_.extract(id));
     PostTurn();
   }
@@ -450,8 +419,8 @@ class HttpGateway::Core final : private CallSink {
   const Options options_;
   uint64_t last_call_ = 0;
   Calls calls_;
-  std::set<CallId> for_pool_;  // open calls with a large body, and ended ones with a large reply
-  bool is_pool_busy_ = false;
+  // Converts the large bodies of open calls, and the large replies of ended ones.
+  PoolTurns pool_{{.own = options_.executor, .pool = options_.pool}};
   std::list<CallId> waiting_;  // streams that wait for a turn
   size_t turn_bytes_ = 0;
   bool is_turn_posted_ = false;

@@ -29,6 +29,13 @@ void RequireShallow(std::string_view json) {
   }
 }
 
+// A row that is not read member by member would show 0 for its references.
+void RequireNoReferences(const References* fields) {
+  RequireJson(fields == nullptr || fields->empty(),
+              "a field refers to a new row, whose number is not known before the commit: see "
+              "TableRow::references");
+}
+
 template <class Make>
 Status ReadFrom(Make make, JsonTarget target, const References* references) {
   try {
@@ -156,7 +163,11 @@ const void* JsonNode::Known() const {
 bool JsonNode::is_null() const { return pending_ == nullptr && JsonAt(json_).is_null(); }
 bool JsonNode::ToBool() const { return JsonAt(Known()).get<bool>(); }
 std::string JsonNode::ToString() const { return JsonAt(Known()).get<std::string>(); }
-std::string JsonNode::Print() const { return JsonAt(Known()).dump(); }
+
+std::string JsonNode::Print() const {
+  RequireNoReferences(fields_);
+  return JsonAt(Known()).dump();
+}
 
 int64_t JsonNode::ToSigned(int64_t min, int64_t max) const {
   const nlohmann::json& json = JsonAt(Known());
@@ -195,6 +206,7 @@ std::vector<JsonNode> JsonNode::Items(std::optional<size_t> count) const {
 }
 
 std::vector<std::pair<std::string_view, JsonNode>> JsonNode::Members() const {
+  RequireNoReferences(fields_);
   const nlohmann::json& json = JsonAt(Known());
   RequireJson(json.is_object() || json.is_null(), "want an object");
   std::vector<std::pair<std::string_view, JsonNode>> members;

@@ -131,7 +131,8 @@ ReadRequest TableCalls::PlanGets(const Transaction& txn, const std::vector<RowId
   std::vector<QueryRequest> queries;
   for (const RowId& id : ids) {
     KEEL_ASSIGN_OR_RETURN(const std::string key_part, ToKeyPart(txn, id));
-    queries.push_back({.range = KeyRange::One(name_ + "/" + key_part), .fields = fields});
+    queries.push_back(
+        {.range = KeyRange::One(name_ + "/" + key_part), .fields = fields, .is_row = true});
   }
   return queries;
 }

@@ -17,8 +17,9 @@ namespace {
 
 // The pause after a conflict is random. Its limit doubles each time, up to 128 ms.
 constexpr uint32_t kPauseDoublingsMax = 7;
-// Ends the transaction of a task.
-constexpr uint32_t kConflictsMax = 100;
+// A call gets this time even at the end of the timeout, since a commit that is cut short has no
+// known outcome.
+constexpr Milliseconds kCallTimeoutMin{1'000};
 
 Status TransactionEndedError() {
   return FailedPrecondition("the transaction has been committed: begin a new one");
@@ -40,7 +41,7 @@ struct Transaction::State {
   // Returns nothing if there is no timeout.
   [[nodiscard]] std::optional<Milliseconds> TimeLeft() const {
     if (view().timeout.count() == 0) return std::nullopt;
-    if (finish.has_value()) return view().timeout;
+    if (finish.has_value() && !has_conflict) return view().timeout;
     return view().timeout -
            std::chrono::floor<Milliseconds>(std::chrono::steady_clock::now() - began);
   }
@@ -100,7 +101,8 @@ struct Transaction::State {
 
   Operation Send(Txn txn, Done<Result<TxnResult>> done) const {
     const std::optional<Milliseconds> left = TimeLeft();
-    const Milliseconds timeout = left ? std::max(*left, Milliseconds(1)) : Milliseconds(0);
+    const Milliseconds timeout =
+        left ? std::max(*left, std::min(kCallTimeoutMin, view().timeout)) : Milliseconds(0);
     return kv.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
   }
 
@@ -126,12 +128,12 @@ struct Transaction::State {
   // Returns how long the next attempt should wait.
   Result<Milliseconds> Restart() {
     if (Overlaps()) return OverlapError();
+    if (finish.has_value() && conflicts == 0) began = std::chrono::steady_clock::now();
     thread_local Prng prng(std::random_device{}());
     const uint64_t limit_ms = uint64_t{1} << std::min(conflicts++, kPauseDoublingsMax);
     const Milliseconds pause(static_cast<int64_t>(prng.Below(limit_ms)));
     if (TimeLeft().value_or(Milliseconds::max()) <= pause) return TimeoutError();
-    if (finish.has_value() && conflicts == kConflictsMax) return failure;
-    workspace.Restart();
+    workspace = Workspace();
     failure = Status();
     has_conflict = false;
     is_committed = false;
@@ -151,9 +153,10 @@ struct Transaction::State {
   }
 
   const Kv kv;
-  // This is set for the transaction of a task, whose timeout applies to each call.
+  // This is set for the transaction of a task, whose timeout limits each call, and the time from
+  // the first conflict to the beginning of the last attempt.
   const std::optional<SettleRequest> finish;
-  const std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
   const Dispatcher::Pin pin = view().core->pin();
   uint32_t conflicts = 0;
   std::atomic<bool> is_busy = false;

@@ -41,6 +41,13 @@ func (r read) query() query {
 	return q
 }
 
+// rowQuery reads some or all fields of a row. Unlike a read of its key, it may show pending numbers.
+func rowQuery(key string, names []string) query {
+	q := read{keys: Key(key)}.query()
+	q.request += string(fields{}.withTexts(fieldQueryRequestFields, names).withFlag(fieldQueryRequestIsRow, true))
+	return q
+}
+
 // A result is the reply to a query.
 type result struct {
 	reply fields
@@ -80,7 +87,9 @@ func (tx *Tx) write(op Op, keys Range, onCommit func(OpResult)) {
 // replace records a put or a delete, after which a get of its key has this reply without a call.
 func (tx *Tx) replace(key string, op Op, reply fields) {
 	tx.write(op, keysOf(key), nil)
-	tx.results[read{keys: Key(key)}.query()] = &result{reply: reply, writes: len(tx.writes), isUsed: true}
+	for _, q := range []query{read{keys: Key(key)}.query(), rowQuery(key, nil)} {
+		tx.results[q] = &result{reply: reply, writes: len(tx.writes), isUsed: true}
+	}
 }
 
 // isTouched reports whether a write from this position on can change the result of a query.
@@ -108,41 +117,30 @@ func (tx *Tx) query(ctx context.Context, queries ...query) ([]fields, error) {
 		found.isUsed = true
 		check := fields(q.request).withFixed(fieldQueryRequestDigest, found.reply.fixed(fieldQueryResponseDigest))
 		tx.steps = append(tx.steps, step{op: keelOp(fieldRequestOpRequestQuery, check, nil)})
-		if !tx.isTouched(q, 0) {
-			tx.storedReads = append(tx.storedReads, q)
-		}
 	}
 	return replies, nil
 }
 
 // fetch makes sure that the results of these queries are current.
 func (tx *Tx) fetch(ctx context.Context, queries []query) error {
-	missing := tx.addMissing(nil, queries)
-	var writes []Op
-	if slices.ContainsFunc(missing, func(q query) bool { return tx.isTouched(q, 0) }) {
-		for _, write := range tx.writes {
-			writes = append(writes, write.op)
-		}
-	} else if len(missing) > 0 {
-		expected := slices.DeleteFunc(tx.expected, func(q query) bool { return tx.isTouched(q, 0) })
-		missing, tx.expected = tx.addMissing(missing, expected), nil
-	}
-	replies, err := tx.client.sendQueries(ctx, modePreview, writes, missing, &tx.revision)
-	for i, reply := range replies {
-		tx.results[missing[i]].reply = reply
-	}
-	return err
-}
-
-// addMissing appends the queries that have no current result, and gives each an empty one.
-func (tx *Tx) addMissing(missing, queries []query) []query {
+	var missing []query
 	for _, q := range queries {
 		if found := tx.results[q]; found == nil || tx.isTouched(q, found.writes) {
 			missing, tx.results[q] = append(missing, q), &result{}
 		}
 		tx.results[q].writes = len(tx.writes)
 	}
-	return missing
+	var writes []Op
+	if slices.ContainsFunc(missing, func(q query) bool { return tx.isTouched(q, 0) }) {
+		for _, write := range tx.writes {
+			writes = append(writes, write.op)
+		}
+	}
+	replies, err := tx.client.sendQueries(ctx, modePreview, writes, missing, &tx.revision)
+	for i, reply := range replies {
+		tx.results[missing[i]].reply = reply
+	}
+	return err
 }
 
 func (c *Client) query(ctx context.Context, queries ...query) ([]fields, error) {
@@ -184,9 +182,6 @@ func readKeys(ctx context.Context, from Reader, reads ...read) ([][]KeyValue, er
 	replies, err := from.query(ctx, queries...)
 	found := make([][]KeyValue, len(replies))
 	for i, reply := range replies {
-		if reply.find(fieldQueryResponsePendingFields) != nil {
-			return nil, errorf(ErrInvalidArgument, "a row needs the number of an insert of this transaction: read it through its table")
-		}
 		for encoded := range reply.each(fieldQueryResponseRows) {
 			var kv mvccpb.KeyValue
 			if unmarshal(encoded, &kv) != nil {

@@ -111,9 +111,7 @@ func (t Table[T]) fetchRow(ctx context.Context, from Reader, id any, names []str
 	if err = cmp.Or(err, t.checkFields(nil, names...)); err != nil {
 		return nil, err
 	}
-	q := read{keys: Key(t.keyOf(stored))}.query()
-	q.request += string(fields{}.withTexts(fieldQueryRequestFields, names))
-	replies, err := from.query(ctx, q)
+	replies, err := from.query(ctx, rowQuery(t.keyOf(stored), names))
 	if err != nil {
 		return nil, err
 	}
@@ -135,27 +133,55 @@ func (t Table[T]) Get(ctx context.Context, from Reader, id any, fields ...string
 
 // GetMany reads rows at one revision. The result has the order of the ids, with nil for a missing row.
 func (t Table[T]) GetMany(ctx context.Context, from Reader, ids ...any) ([]*T, error) {
-	queries := make([]query, len(ids))
+	values, reads := make([]*T, len(ids)), make([]RowRead, len(ids))
 	for i, id := range ids {
-		stored, err := t.storedID(from.transaction(), id)
-		if err != nil {
-			return nil, err
-		}
-		queries[i] = read{keys: Key(t.keyOf(stored))}.query()
+		reads[i] = t.ByID(&values[i], id)
 	}
-	replies, err := from.query(ctx, queries...)
-	if err != nil {
+	if err := Read(ctx, from, reads...); err != nil {
 		return nil, err
 	}
-	values := make([]*T, len(ids))
-	for i, reply := range replies {
-		for _, row := range t.rowsOf(reply, insertsOf(from)) {
-			if values[i] = &row.value; row.err != nil {
-				return nil, row.err
-			}
+	return values, nil
+}
+
+// A RowRead names a row for [Read], and the variable that gets it.
+type RowRead struct {
+	plan   func(*Tx) (query, error)
+	decode func(reply fields, inserts []Ref) error
+}
+
+// ByID lets [Read] store a row in a variable, or nil if it is missing. As with [Table.Get], you can
+// name the fields that you need.
+func (t Table[T]) ByID(into **T, id any, names ...string) RowRead {
+	plan := func(tx *Tx) (query, error) {
+		stored, err := t.storedID(tx, id)
+		return rowQuery(t.keyOf(stored), names), cmp.Or(err, t.checkFields(nil, names...))
+	}
+	return RowRead{plan, func(reply fields, inserts []Ref) (err error) {
+		*into = nil
+		for _, row := range t.rowsOf(reply, inserts) {
+			*into, err = &row.value, row.err
+		}
+		return err
+	}}
+}
+
+// Read reads rows of several tables at one revision. In a [Tx], that takes one call.
+//
+//	var shop *Shop
+//	var item *Item
+//	err := keel.Read(ctx, tx, shops.ByID(&shop, 1, "tax"), items.ByID(&item, "teapot"))
+func Read(ctx context.Context, from Reader, reads ...RowRead) (err error) {
+	queries := make([]query, len(reads))
+	for i, each := range reads {
+		if queries[i], err = each.plan(from.transaction()); err != nil {
+			return err
 		}
 	}
-	return values, nil
+	replies, err := from.query(ctx, queries...)
+	for i, reply := range replies {
+		err = cmp.Or(err, reads[i].decode(reply, insertsOf(from)))
+	}
+	return err
 }
 
 // Insert adds a row, and returns its number, which is the table's next one. The only option is [TTL].

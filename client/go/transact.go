@@ -52,7 +52,7 @@ func (c *Client) transact(ctx context.Context, run func(context.Context, *Tx) er
 			return conflictError(conflicts + 1)
 		}
 		c.tasks.sleep(ctx, pause)
-		tx.next = &Tx{client: c, results: map[query]*result{}, expected: tx.storedReads}
+		tx.next = &Tx{client: c, results: map[query]*result{}}
 		tx = tx.next
 	}
 }
@@ -73,9 +73,6 @@ type Tx struct {
 	steps, writes []step
 	inserts       []Ref
 	results       map[query]*result
-	// storedReads has the reads that no write has touched. The next run expects to need them again,
-	// and fetches them with its first call that carries no writes.
-	storedReads, expected []query
 
 	// failure keeps the transaction from committing, even if the function ignores an error.
 	failure     error

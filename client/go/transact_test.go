@@ -225,19 +225,6 @@ func TestATransactionMakesOnlyTheCallsThatItNeeds(t *testing.T) {
 		succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error { c.run(tx); return nil }))
 		equal(t, []any{name, calls.Load()}, []any{name, c.calls})
 	}
-
-	// The second run fetches both keys at once.
-	other, runs := newClient(t, Config{}), 0
-	must(other.Put(background, b, 1))
-	calls.Store(0)
-	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
-		tx.Put(t.Name(), must(Get[int](ctx, tx, a))+must(Get[int](ctx, tx, b)))
-		if runs++; runs == 1 {
-			must(other.Add(ctx, b, 1))
-		}
-		return nil
-	}))
-	equal(t, []any{runs, calls.Load()}, []any{2, int64(3 + 2)})
 }
 
 func TestOnlyAReadThatAWriteCanTouchReportsItsRefusal(t *testing.T) {

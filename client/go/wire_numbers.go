@@ -67,6 +67,7 @@ const (
 	fieldQueryRequestDigest                 = 17
 	fieldQueryRequestEqual                  = 2
 	fieldQueryRequestFields                 = 15
+	fieldQueryRequestIsRow                  = 18
 	fieldQueryRequestKey                    = 12
 	fieldQueryRequestLimit                  = 9
 	fieldQueryRequestOrderBy                = 3

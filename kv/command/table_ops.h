@@ -112,6 +112,7 @@ struct QueryOp {
   bool is_check = false;  // the result must have `digest`
   uint64_t digest = 0;
   ReadEffort effort = ReadEffort::kWait;  // for a single key; not encoded
+  bool is_row = false;                    // only a preview needs it, so it is not encoded either
 
   // Returns the keys that the query may show.
   [[nodiscard]] KeyRange range() const { return table.empty() ? keys : RowsOf(table); }

@@ -209,8 +209,10 @@ Result<OpResult> OperationApplier::PlanStep(const RequestOp& op) {
   }
   const auto* const remove = std::get_if<DeleteRangeOp>(&op);
   if (remove == nullptr) return PlanOp(op, {}, nullptr);
-  return PlanOp(DeleteRangeOp{{.begin = inserts.Resolve(remove->keys.begin)}, remove->prev_kv}, {},
-                nullptr);
+  const std::string key = inserts.Resolve(remove->keys.begin);
+  if (HasPendingId(key) && parts_.tables->FindOf(key) != nullptr)
+    plan_.Refuse(RefuseForKey(KvError::kBadTableRequest, key, kPendingIdAdvice));
+  return PlanOp(DeleteRangeOp{{.begin = key}, remove->prev_kv}, {}, nullptr);
 }
 
 Result<OpResult> OperationApplier::PlanOp(const RequestOp& request, const Path& path, size_t* at) {

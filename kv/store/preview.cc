@@ -61,7 +61,11 @@ Status Preview::PlanNext() {
     KEEL_ASSIGN_OR_RETURN(query_, applier_.rows().BeginQuery(*query));
   }
   KEEL_RETURN_IF_ERROR(applier_.rows().StepQuery(*query, query_.get()));
-  if (query_->done()) result_.results.emplace_back(std::exchange(query_, nullptr)->TakeResult());
+  if (!query_->done()) return {};
+  QueryResult result = std::exchange(query_, nullptr)->TakeResult();
+  if (const MaybeRefusal refusal = applier_.rows().inserts().CheckShown(*query, result))
+    applier_.plan().Refuse(RefuseForKey(refusal->error, query->range().begin, refusal->details));
+  result_.results.emplace_back(std::move(result));
   return {};
 }
 

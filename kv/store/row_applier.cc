@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/mutant.h"
-#include "base/numbers.h"
 #include "base/text.h"
 #include "kv/command/counter.h"
 
@@ -118,12 +117,6 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
   }
   PutOp put{
       .key = inserts_.Resolve(RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id))};
-  if (op.id.starts_with('\0') && ParseNumber<uint32_t>(op.id.substr(1)).has_value() &&
-      put.key == RowKey(op.table, op.id)) {
-    Refuse(RowRefusal{KvError::kBadTableRequest,
-                      "a reference is an id only in its own table: store it in a field instead"},
-           op.table);
-  }
   inserts_.ForgetReferences(put.key);
   put.value = MakeValue(op, put.key);
   if (!op.id.empty()) {

@@ -59,4 +59,18 @@ std::vector<Reference> OwnInserts::HideNumbers(KeyValue* row) const {
   return hidden;
 }
 
+MaybeRefusal OwnInserts::CheckShown(const QueryOp& query, const QueryResult& result) const {
+  const auto refuse = [](const char* why) { return RowRefusal{KvError::kBadTableRequest, why}; };
+  if (query.is_row && HasPendingId(Resolve(query.keys.begin))) return refuse(kPendingIdAdvice);
+  bool shows_pending = !result.pending_fields.empty();
+  for (const KeyValue& row : result.rows) {
+    if (tasks_.contains(Resolve(row.key)))
+      return refuse("a task that this transaction has written can be read only after the commit");
+    shows_pending = shows_pending || keys_.contains(row.key);
+  }
+  if (!shows_pending || query.is_row || !query.table.empty()) return std::nullopt;
+  return refuse(
+      "a row needs the number of an insert of this transaction: read it through its table");
+}
+
 }  // namespace keel::kv

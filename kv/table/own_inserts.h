@@ -21,7 +21,6 @@ class OwnInserts {
   void Add(const InsertOp& op, const std::string& key, uint64_t number);
   // The times in a task differ between a preview and the commit.
   void AddTask(const std::string& key) { tasks_.insert(key); }
-  [[nodiscard]] bool IsTask(const std::string& key) const { return tasks_.contains(key); }
 
   // Sets the fields to their numbers. Without a key, they belong to no row.
   [[nodiscard]] MaybeRefusal SetReferences(std::span<const Reference> references,
@@ -33,6 +32,9 @@ class OwnInserts {
   [[nodiscard]] std::string Resolve(const std::string& key) const;
   // Replaces the numbers in the key and the value. Returns the fields that had one.
   [[nodiscard]] std::vector<Reference> HideNumbers(KeyValue* row) const;
+  // Refuses the result of a preview's query if its reader could take something for final that only
+  // the commit decides.
+  [[nodiscard]] MaybeRefusal CheckShown(const QueryOp& query, const QueryResult& result) const;
 
  private:
   std::vector<uint64_t> numbers_;

@@ -255,14 +255,13 @@ size_t QueryReader::AddRow(KeyValue row) {
     }
     named.ToJson().swap(row.value);  // an assignment could keep the large buffer
   }
-  const bool is_task = is_own && own_.inserts->IsTask(row.key);
   for (Reference& reference : is_own ? own_.inserts->HideNumbers(&row) : std::vector<Reference>()) {
     AddToDigest(reference.field + std::to_string(reference.insert));
     result_.pending_fields.push_back({result_.rows.size(), std::move(reference)});
   }
   AddToDigest(row.key);
   if (is_own || !fields_.empty()) {
-    AddToDigest(is_task ? "task" : "value" + row.value);
+    AddToDigest("value" + row.value);
   } else if (!KEEL_MUTANT(kDigestIgnoresChanges)) {
     AddToDigest(std::to_string(row.mod.value()));
   }

@@ -209,11 +209,17 @@ std::string TableIndex::NameFields() const {
 
 // ---- a table ----
 
+bool HasPendingId(std::string_view key) {
+  const std::string_view id = key.substr(key.rfind('/') + 1);
+  return id.starts_with('\0') && ParseNumber<uint32_t>(id.substr(1)).has_value();
+}
+
 Result<JsonFields> Table::ParseRow(const KeyValueView& row) const {
   constexpr size_t kTaskRoomBytes = 8'192;
   if (row.value.size() > kRowBytesMax + (is_queue ? kTaskRoomBytes : 0))
     return InvalidArgument("a row has at most 1 MiB");
   if (IdIn(row.key).empty()) return InvalidArgument("a row needs an id after the table's name");
+  if (HasPendingId(row.key)) return InvalidArgument(kPendingIdAdvice);
   KEEL_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(row.value));
   if (is_queue) KEEL_RETURN_IF_ERROR(CheckTask(fields, IdIn(row.key)));
   return fields;

@@ -37,6 +37,10 @@ inline constexpr size_t kTaskErrorBytesMax = 1'000;
 [[nodiscard]] std::string EntriesPrefix(std::string_view index_id);
 // Returns 0 unless the id is a padded number.
 [[nodiscard]] uint64_t NumberOfId(std::string_view id);
+// Returns whether the key ends with a slash and a pending id (api/keel/tables.proto).
+[[nodiscard]] bool HasPendingId(std::string_view key);
+inline constexpr char kPendingIdAdvice[] =
+    "a reference is an id only in its own table and transaction: store it in a field instead";
 // Returns `field "NAME"`, for the details of an error.
 [[nodiscard]] std::string NameField(std::string_view field);
 

@@ -144,6 +144,7 @@ void EncodeQuery(std::string_view prefix, const QueryRequest& query, api::QueryR
   EncodeReferences(query.references, to);
   for (const std::string& field : query.fields) to->add_fields(field);
   to->set_count_only(query.count_only);
+  to->set_is_row(query.is_row);
   if (query.digest.has_value()) to->set_digest(*query.digest);
 }
 

@@ -1,6 +1,7 @@
 #include "client/cpp/core/workspace.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -63,20 +64,6 @@ Status internal::NameKeyIn(const Status& error, std::string_view key) {
   return error.WithContext(QuoteKey(key));
 }
 
-Status internal::CheckNothingPending(const ReadResult& read) {
-  if (read.inserts.empty()) return {};
-  const auto is_new = [](const KeyValue& row) {
-    return row.key.find(kPendingIdMark) != std::string::npos;
-  };
-  for (const QueryResult& answer : read.answers) {
-    if (!answer.pending_fields.empty() || std::ranges::any_of(answer.rows, is_new)) {
-      return InvalidArgument(
-          "a row needs the number of an insert of this transaction: read it through its table");
-    }
-  }
-  return {};
-}
-
 // ---- writes ----
 
 void Workspace::Log(Txn::Step write, Number number) {
@@ -104,7 +91,8 @@ size_t Workspace::CountWritesSeenBy(const QueryRequest& query) const {
 }
 
 bool Workspace::AnswerFromWrite(const QueryRequest& query, const Write& write) {
-  if (!write.range.IsOne() || query != QueryRequest{.range = write.range}) return false;
+  if (!write.range.IsOne() || query != QueryRequest{.range = write.range, .is_row = query.is_row})
+    return false;
   Answer answer{.writes = writes_.size(), .needs_check = false};
   if (const auto* put = std::get_if<PutRequest>(&steps_[write.step])) {
     answer.result.rows.push_back({.key = put->key, .value = put->value});
@@ -125,7 +113,6 @@ std::optional<Txn> Workspace::PlanPreview(const std::vector<QueryRequest>& queri
     if (seen > 0 && AnswerFromWrite(query, writes_[seen - 1])) continue;
     if (seen > 0) writes = writes_.size();
     wanted.insert(query);
-    earlier_reads_.erase(query);
     if (writes + wanted.size() >= kStepsMax) break;
   }
   if (wanted.empty()) return std::nullopt;
@@ -133,28 +120,20 @@ std::optional<Txn> Workspace::PlanPreview(const std::vector<QueryRequest>& queri
   while (wanted.size() > 1 && writes + wanted.size() > kStepsMax) wanted.erase(wanted.begin());
 
   Txn txn(Txn::Mode::kPreview);
+  for (size_t i = 0; i < writes; ++i) txn.Then(steps_[writes_[i].step]);
   questions_.clear();
-  const auto ask = [&](QueryRequest query, size_t after_writes) {
-    questions_.push_back({.query = query, .step = txn.then_steps().size(), .writes = after_writes});
+  for (QueryRequest query : wanted) {
+    questions_.push_back({.query = query, .step = txn.then_steps().size()});
     query.revision = revision_;
     txn.Then(std::move(query));
-  };
-  for (const QueryRequest& query : std::exchange(earlier_reads_, {})) {
-    if (questions_.size() + writes + wanted.size() < kStepsMax) ask(query, 0);
   }
-  for (size_t i = 0; i < writes; ++i) txn.Then(steps_[writes_[i].step]);
-  for (const QueryRequest& query : wanted) ask(query, writes_.size());
   return txn;
 }
 
 void Workspace::OnPreview(const TxnResult& result) {
   if (revision_.IsNone()) revision_ = result.header.revision;
-  for (const Question& question : questions_) {
-    // An answer that a write has given is newer than one that was fetched in advance.
-    Answer& answer = answers_[question.query];
-    if (answer.writes > question.writes) continue;
-    answer = {.result = result.Query(question.step), .writes = question.writes};
-  }
+  for (const Question& question : questions_)
+    answers_[question.query] = {.result = result.Query(question.step), .writes = writes_.size()};
 }
 
 internal::ReadResult Workspace::Read(const std::vector<QueryRequest>& queries) {
@@ -166,17 +145,6 @@ internal::ReadResult Workspace::Read(const std::vector<QueryRequest>& queries) {
     if (std::exchange(answer.needs_check, false)) steps_.emplace_back(std::move(query));
   }
   return read;
-}
-
-void Workspace::Restart() {
-  Workspace next;
-  for (Txn::Step& step : steps_) {
-    auto* const query = std::get_if<QueryRequest>(&step);
-    if (query == nullptr || !query->range.has_value() || UsesReference(*query)) continue;
-    query->digest.reset();
-    next.earlier_reads_.insert(std::move(*query));
-  }
-  *this = std::move(next);
 }
 
 // ---- the commit ----

@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "keel/transaction.h"
@@ -32,8 +31,6 @@ class Workspace {
   [[nodiscard]] Result<Txn> PlanCommit() const;
   void OnCommitted(const TxnResult& result);
 
-  // Forgets everything but the keys that were read, which the first preview then reads together.
-  void Restart();
   [[nodiscard]] Revision revision() const { return revision_; }
 
  private:
@@ -51,7 +48,6 @@ class Workspace {
   struct Question {
     QueryRequest query;
     size_t step = 0;
-    size_t writes = 0;
   };
 
   // Returns the number of writes up to the last one that can change the result of the query.
@@ -65,7 +61,6 @@ class Workspace {
   Revision revision_;
   std::map<QueryRequest, Answer> answers_;
   std::vector<Question> questions_;
-  std::set<QueryRequest> earlier_reads_;
 };
 
 }  // namespace keel

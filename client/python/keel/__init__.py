@@ -65,7 +65,7 @@ from ._number import Number, Reference
 from ._operations import Add, Delete, Get, Operation, Put, TxnResult
 from ._scan import AsyncScan, Scan
 from ._settings import Tls
-from ._tables import Page, Query, Queue, Row, Table, Task, UpdatedRow
+from ._tables import Page, Query, Queue, Row, RowRead, Table, Task, UpdatedRow
 from ._transact import AsyncTransaction, Transaction
 from ._watch import AsyncWatch, Watch
 from ._worker import AsyncWorkers, Workers
@@ -134,6 +134,7 @@ __all__ = [
     "Rejection",
     "Resolver",
     "Row",
+    "RowRead",
     "Scan",
     "Table",
     "Task",

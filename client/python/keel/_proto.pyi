@@ -270,6 +270,7 @@ class QueryRequest(Message):
     fields: Sequence[str]
     count_only: bool
     digest: int
+    is_row: bool
 
 class QueryResponse(Message):
     rows: Sequence[KeyValue]

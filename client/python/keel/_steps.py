@@ -54,9 +54,20 @@ def _encode_fields(value: Any) -> tuple[str, dict[str, Reference]]:
     return encode_json(value), found
 
 
-def make_get(key: bytes, references: Iterable[Reference] = (), fields: Iterable[str] = ()) -> Step:
-    request = pb.QueryRequest(key=key, fields=fields)
-    return Step(pb.RequestOp(request_query=request), key, references)
+def make_get(key: bytes) -> Step:
+    return Step(pb.RequestOp(request_query=pb.QueryRequest(key=key)), key)
+
+
+def _make_row_step(operation: pb.RequestOp, table: Table[Any], id: Id, *more: Reference) -> Step:
+    key, pending = table._locate(id)
+    # A pending id may become any number.
+    is_unknown = any(not each._own_id for each in pending)
+    return Step(operation, prefix(table._prefix) if is_unknown else key, [*pending, *more])
+
+
+def make_get_row(table: Table[Any], id: Id) -> Step:
+    request = pb.QueryRequest(key=table._locate(id)[0], fields=table._selected, is_row=True)
+    return _make_row_step(pb.RequestOp(request_query=request), table, id)
 
 
 def make_scan(keys: Range, reverse: bool, limit: int) -> Step:
@@ -72,8 +83,12 @@ def make_query(rows: Table[T] | Query[T], **options: object) -> tuple[Table[T], 
     return table, Step(pb.RequestOp(request_query=request), prefix(table._prefix), found.values())
 
 
-def make_delete(key: bytes, references: Iterable[Reference] = ()) -> Step:
-    return Step(pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=key)), key, references)
+def make_delete(key: bytes) -> Step:
+    return Step(pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=key)), key)
+
+
+def make_delete_row(table: Table[Any], id: Id) -> Step:
+    return _make_row_step(make_delete(table._locate(id)[0]).operation, table, id)
 
 
 def make_insert(table: Table[Any], row: object, id: Id | None, ttl: Duration | None) -> Step:
@@ -94,11 +109,11 @@ def make_insert(table: Table[Any], row: object, id: Id | None, ttl: Duration | N
 
 
 def _make_update(table: Table[Any], id: Id, found: dict[str, Reference], **fields: object) -> Step:
-    key, references = table._locate(id)
+    stored_id = table._locate(id)[0][len(table._prefix) :]
     request = pb.UpdateRequest(
-        table=table.name, id=key[len(table._prefix) :], references=_to_messages(found), **fields
+        table=table.name, id=stored_id, references=_to_messages(found), **fields
     )
-    return Step(pb.RequestOp(request_update=request), key, [*references, *found.values()])
+    return _make_row_step(pb.RequestOp(request_update=request), table, id, *found.values())
 
 
 def make_update(

@@ -6,7 +6,7 @@ import builtins
 import copy
 import dataclasses
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar, Union, overload
 
 from . import _proto as pb
@@ -102,6 +102,14 @@ class Table(Generic[T]):
         view.type = narrow_type(self._full_type, view._selected)
         return view
 
+    def by_id(self, id: Id) -> RowRead[T | None]:
+        """Names a row for `Transaction.read`, which returns it or None."""
+        return RowRead(self, [id], is_list=False)
+
+    def by_ids(self, ids: Iterable[Id]) -> RowRead[list[T | None]]:
+        """Names rows for `Transaction.read`, which returns a list with each row or None."""
+        return RowRead(self, list(ids), is_list=True)
+
     def where(self, /, **equal: object) -> Query[T]:
         """Selects the rows that have these values in the first fields of an index.
 
@@ -138,6 +146,15 @@ class Table(Generic[T]):
             return Row(id, decode(key, data, self.type))
         except DecodeError as error:
             return _UnreadableRow(id, f"the row {id!r} of the table {self.name!r}", error.__cause__)
+
+
+class RowRead(Generic[T]):
+    """Some rows of a table, such as `orders.by_id(7)`. `Transaction.read` returns them as a T."""
+
+    def __init__(self, table: Table[Any], ids: list[Id], is_list: bool) -> None:
+        self._table = table
+        self._ids = ids
+        self._is_list = is_list
 
 
 class Query(Generic[T]):

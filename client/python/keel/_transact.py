@@ -19,10 +19,16 @@ from ._number import Number, Reference
 from ._operations import LeaseOrId, make_add, make_put
 from ._settings import Duration
 from ._store import Store
-from ._tables import Fields, Id, Page, Query, Queue, Table, Task, UpdatedRow
+from ._tables import Fields, Id, Page, Query, Queue, RowRead, Table, Task, UpdatedRow
 from ._workspace import Workspace
 
 T = TypeVar("T")
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
+D = TypeVar("D")
+E = TypeVar("E")
+_Read = RowRead[Any]
 
 # The pause after a conflict is random. Its limit doubles each time, from 1 ms to 128 ms.
 _PAUSE_DOUBLINGS_MAX = 7
@@ -83,18 +89,10 @@ def _encode_keys(keys: Iterable[Key]) -> list[bytes]:
     return list(map(encode_key, keys))
 
 
-def _rows_of(result: pb.QueryResponse) -> Sequence[pb.KeyValue]:
-    if result.pending_fields:
-        raise InvalidArgumentError(
-            "a row needs the number of an insert of this transaction: read it through its table"
-        )
-    return result.rows
-
-
 async def _read(workspace: Workspace, keys: list[bytes], type: type[T]) -> list[T | None]:
     check_value_type(type)
-    found = zip(keys, map(_rows_of, await workspace.read([steps.make_get(key) for key in keys])))
-    return [decode(key, rows[0].value, type) if rows else None for key, rows in found]
+    found = zip(keys, await workspace.read([steps.make_get(key) for key in keys]))
+    return [decode(key, each.rows[0].value, type) if each.rows else None for key, each in found]
 
 
 async def get_many(
@@ -183,7 +181,7 @@ class _Transaction:
 
     def delete_row(self, table: Table[Any], id: Id) -> None:
         """Deletes a row at the commit."""
-        self._workspace.write(steps.make_delete(*table._locate(id)))
+        self._workspace.write(steps.make_delete_row(table, id))
 
     def enqueue(
         self, queue: Queue[T], body: T | dict[str, Any], *, delay: Duration | None = None
@@ -214,13 +212,14 @@ class _Transaction:
             return []
         step = steps.make_scan(narrow(keys, after, reverse), reverse, limit or 0)
         (result,) = await self._workspace.read([step])
-        return [Entry(kv, type) for kv in _rows_of(result)]
+        return [Entry(kv, type) for kv in result.rows]
 
 
 class Transaction(_Transaction):
     """The argument of the function in `Client.transact`.
 
     Its reads see all its earlier writes. If the cluster refuses one of those, a read raises that.
+    After a read has failed, `transact` raises its error, even if the function catches it.
     """
 
     @overload
@@ -277,6 +276,31 @@ class Transaction(_Transaction):
     def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
         """Returns the row or None for each id, in one call."""
         return run_blocking(self._workspace.get_rows(table, ids))
+
+    @overload
+    def read(self, a: RowRead[A], /) -> tuple[A]: ...
+    @overload
+    def read(self, a: RowRead[A], b: RowRead[B], /) -> tuple[A, B]: ...
+    @overload
+    def read(self, a: RowRead[A], b: RowRead[B], c: RowRead[C], /) -> tuple[A, B, C]: ...
+    @overload
+    def read(
+        self, a: RowRead[A], b: RowRead[B], c: RowRead[C], d: RowRead[D], /
+    ) -> tuple[A, B, C, D]: ...
+    @overload
+    def read(
+        self, a: RowRead[A], b: RowRead[B], c: RowRead[C], d: RowRead[D], e: RowRead[E], /
+    ) -> tuple[A, B, C, D, E]: ...
+    @overload
+    def read(
+        self, a: _Read, b: _Read, c: _Read, d: _Read, e: _Read, f: _Read, /, *more: _Read
+    ) -> tuple[Any, ...]: ...
+    def read(self, *reads: _Read) -> tuple[Any, ...]:
+        """Reads rows of several tables in one call, and returns a result for each argument.
+
+        For example: `shop, goods = txn.read(shops.select("tax").by_id(1), items.by_ids(ids))`.
+        """
+        return run_blocking(self._workspace.read_rows(reads))
 
     def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
         """Reads a row, and updates it at the commit, as `Client.modify` does."""
@@ -355,6 +379,28 @@ class AsyncTransaction(_Transaction):
     async def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
         """Returns the row or None for each id, in one call."""
         return await self._workspace.get_rows(table, ids)
+
+    @overload
+    async def read(self, a: RowRead[A], /) -> tuple[A]: ...
+    @overload
+    async def read(self, a: RowRead[A], b: RowRead[B], /) -> tuple[A, B]: ...
+    @overload
+    async def read(self, a: RowRead[A], b: RowRead[B], c: RowRead[C], /) -> tuple[A, B, C]: ...
+    @overload
+    async def read(
+        self, a: RowRead[A], b: RowRead[B], c: RowRead[C], d: RowRead[D], /
+    ) -> tuple[A, B, C, D]: ...
+    @overload
+    async def read(
+        self, a: RowRead[A], b: RowRead[B], c: RowRead[C], d: RowRead[D], e: RowRead[E], /
+    ) -> tuple[A, B, C, D, E]: ...
+    @overload
+    async def read(
+        self, a: _Read, b: _Read, c: _Read, d: _Read, e: _Read, f: _Read, /, *more: _Read
+    ) -> tuple[Any, ...]: ...
+    async def read(self, *reads: _Read) -> tuple[Any, ...]:
+        """Reads rows of several tables in one call, and returns a result for each argument."""
+        return await self._workspace.read_rows(reads)
 
     async def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
         """Reads a row, and updates it at the commit, as `Client.modify` does."""

@@ -11,13 +11,13 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Callable, TypeVar
 
 from . import _proto as pb
-from ._errors import CompactedError, ConflictError, InvalidArgumentError, NotFoundError
+from ._errors import CompactedError, ConflictError, InvalidArgumentError, KeelError, NotFoundError
 from ._keys import Range, check_integer, prefix
 from ._number import Reference
 from ._operations import txn_method
-from ._steps import Step, make_get, make_modify, make_query
+from ._steps import Step, make_get, make_get_row, make_modify, make_query
 from ._store import Store
-from ._tables import Id, Page, Query, Table
+from ._tables import Id, Page, Query, RowRead, Table
 
 T = TypeVar("T")
 
@@ -51,6 +51,9 @@ class Workspace:
         self._timeout_s = timeout_s
         self._deadline = deadline
         self._revision = 0
+        # A failed read ends the transaction, even if the function catches its error. Otherwise the
+        # commit could accept a write that the function has seen refused.
+        self._failure: KeelError | None = None
         self._steps: list[Step] = []
         self._writes: list[Step] = []
         # The last result of each request, with the number of writes that it has seen.
@@ -78,6 +81,8 @@ class Workspace:
         self._writes.append(step)
 
     async def read(self, reads: Sequence[Step]) -> list[pb.QueryResponse]:
+        if self._failure:
+            raise self._failure
         results: dict[bytes, pb.QueryResponse] = {}
         unknown: dict[bytes, Step] = {}
         requests = [read.operation.SerializeToString() for read in reads]
@@ -108,14 +113,13 @@ class Workspace:
     def _recall(self, request: bytes, read: Step) -> pb.QueryResponse | None:
         """Returns the result of a read, if that needs no call."""
         result, seen = self._results.get(request, (None, 0))
-        writes = self._writes[seen:]
-        if isinstance(read.keys, bytes) and result and result.rows and read.keys not in _COUNTERS:
-            # A numbered insert may create a key that was missing, but it changes no existing row.
-            writes = [write for write in writes if isinstance(write.keys, bytes)]
-        last = next((write for write in reversed(writes) if _can_touch(write, read)), None)
+        last = next(
+            (each for each in reversed(self._writes[seen:]) if _can_touch(each, read)), None
+        )
         if last is None:
             return result
-        if isinstance(read.keys, bytes) and not read.operation.request_query.fields:
+        is_same_key = isinstance(read.keys, bytes) and last.keys == read.keys
+        if is_same_key and not read.operation.request_query.fields:
             if last.operation.HasField("request_delete_range"):
                 return pb.QueryResponse()
             if last.operation.HasField("request_put"):
@@ -135,6 +139,9 @@ class Workspace:
         except CompactedError:
             self.has_conflict = True
             raise ConflictError("the revision of the transaction has been compacted") from None
+        except KeelError as error:
+            self._failure = self._failure or error
+            raise
         self._revision = self._revision or reply.header.revision
         if not revision and reply.header.revision != self._revision:
             return await self._preview(writes, reads)  # A concurrent read has chosen the revision.
@@ -145,10 +152,19 @@ class Workspace:
         (result,) = await self.read([make_get(key)])
         return result.rows[0].create_revision if result.rows else 0
 
+    async def read_rows(self, reads: Sequence[RowRead[Any]]) -> tuple[Any, ...]:
+        gets = [make_get_row(read._table, id) for read in reads for id in read._ids]
+        results = iter(await self.read(gets))
+
+        def take(read: RowRead[Any]) -> Any:
+            pages = [read._table._read_rows(next(results), self.references) for _ in read._ids]
+            rows = [page[0].value if page else None for page in pages]
+            return rows if read._is_list else rows[0]
+
+        return tuple(map(take, reads))
+
     async def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
-        results = await self.read([make_get(*table._locate(id), table._selected) for id in ids])
-        pages = [table._read_rows(each, self.references) for each in results]
-        return [page[0].value if page else None for page in pages]
+        return list(*await self.read_rows([table.by_ids(ids)]))
 
     async def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
         (stored,) = await self.get_rows(table, [id])
@@ -173,10 +189,12 @@ class Workspace:
 
     async def commit(self) -> bool:
         """Returns False after a conflict."""
+        if self._failure:
+            raise self._failure
         # The reads were made at one revision, so without writes there is nothing to check.
         if not self._writes:
             return True
-        # A read that has failed or was cancelled has no digest.
+        # A read that was cancelled has no digest.
         steps = [step for step in self._steps if not _lacks_digest(step.operation)]
         request = pb.TxnRequest(mode=_STEPS, success=[step.operation for step in steps])
         reply = await self._store.call(txn_method(writes=True), request, self._left_s())

@@ -223,6 +223,17 @@ def test_a_read_reports_the_refusal_of_a_pending_write(client, orders):
     assert seen
 
 
+def test_a_pending_row_is_the_same_by_its_reference_and_by_its_number(client, orders):
+    def write(txn):
+        order = txn.insert(orders, Order("ann"))
+        for changed, read in (order, 1), (1, order):
+            total = txn.get_row(orders, read).total
+            txn.update(orders, changed, add={"total": 1})
+            assert txn.get_row(orders, read).total == total + 1
+
+    client.transact(write)
+
+
 def test_a_read_of_some_fields_conflicts_only_with_their_changes(client, orders):
     def write(txn):
         runs.append(txn.get_row(orders.select("user"), 1).user)

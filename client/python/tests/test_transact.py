@@ -119,7 +119,7 @@ def test_a_read_makes_a_call_and_carries_writes_only_if_it_must(client, monkeypa
         txn.get_row(table, 1)
         txn.put("own", 1)
         txn.delete("deleted")
-        txn.insert(table, {})
+        txn.insert(table, {}, id=2)
         assert txn.get_many(["own", "deleted"]) == ["1", None] and txn.get_row(table, 1) == {}
         assert txn.get("n") is txn.get("n") is None
         txn.add("n")

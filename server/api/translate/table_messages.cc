@@ -96,7 +96,8 @@ kv::QueryOp ToQuery(const api::QueryRequest& from) {
                  .fields = {from.fields().begin(), from.fields().end()},
                  .count_only = from.count_only(),
                  .is_check = from.has_digest(),
-                 .digest = from.digest()};
+                 .digest = from.digest(),
+                 .is_row = from.is_row()};
   std::erase_if(to.bounds, [](const kv::QueryBound& bound) { return bound.value.empty(); });
   return to;
 }

@@ -143,13 +143,3 @@ def test_a_query_of_short_keys_allows_no_write_skew(cluster, drivers):
         for _ in range(2 * ROUNDS):
             run([[highest, {"do": "update", "table": "t", "id": row_id, "set": {"a": next(values)}, "remove": [], "add": {}}]
                  for row_id in "abcdef"])
-
-
-def test_a_plain_read_refuses_a_field_that_has_no_number_yet(cluster, drivers):
-    gateway = Gateway(cluster.members[0].endpoint)
-    make_generator(gateway, "")
-    inserts = [{"do": "insert", "table": "t", "row": {"a": 1}}, {"do": "insert", "table": "t", "id": "x", "row": {"a": {"insert": 0}}}]
-    for driver in drivers:
-        with driver.connect(gateway.endpoint, timeout_ms=TIMEOUT_MS) as client:
-            for read in ({"do": "get", "key": "t/x"}, {"do": "scan", "prefix": "t/x", "limit": 0, "reverse": False}):
-                assert "read it through its table" in str(await_outcome(client.send("steps", program=[*inserts, read])))

@@ -2,11 +2,13 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <future>
 #include <stdexcept>
 #include <string>
 #include <thread>
+#include <tuple>
 #include <vector>
 
 #include "keel/asio.h"
@@ -222,6 +224,10 @@ TEST_F(Tables, APendingInsertHasItsReferenceAsItsId) {
   // A reader must not take the unknown number for 0.
   EXPECT_EQ(Table<Account>("orders").Get(txn, gift).status().code(), Code::kFailedPrecondition);
   EXPECT_EQ(untyped_.Get(txn, gift).status().code(), Code::kFailedPrecondition);
+  const TableRow<nlohmann::json> found =
+      untyped_.Query(txn, Where("gift_of", order)).value().rows.at(0);
+  EXPECT_EQ(found.value.status().code(), Code::kFailedPrecondition);
+  EXPECT_EQ(found.value_with_zeros.value()["user"], "bob");
   // This takes the number that the previews have used, which is no conflict.
   ASSERT_EQ(orders_.Insert(kv_, {"dee"}).value(), 1);
   ASSERT_EQ(txn.Commit(), Status());
@@ -245,6 +251,20 @@ TEST_F(Tables, AReadOfSomeFieldsConflictsOnlyWithTheirChange) {
   };
   EXPECT_EQ(commit_after(Add(&Purchase::cents, 1)), Code::kOk);
   EXPECT_EQ(commit_after(Set(&Purchase::user, "bob")), Code::kAborted);
+}
+
+TEST_F(Tables, OneReadReturnsTheRowsOfSeveralTablesWithTheirTypes) {
+  ASSERT_TRUE(orders_.Insert(kv_, {"ann", 5}).ok());
+  Transaction txn(kv_);
+  const Reference own = orders_.Insert(txn, {.user = "bob", .gift_of = orders_.Insert(txn, {})});
+  const auto reads = std::tuple(untyped_.ById(1, Select("cents")), orders_.ByIds({own, 9, 1}));
+  const auto [narrow, rows] = txn.Read(reads, boost::asio::use_future).get().value();
+  EXPECT_EQ(narrow.value().dump(), R"({"cents":5})");
+  ASSERT_EQ(rows.size(), 3U);
+  EXPECT_EQ(rows[0].value().user + rows[2].value().user, "bobann");
+  EXPECT_FALSE(rows[1].has_value());
+  EXPECT_EQ(txn.Read(orders_.ById(1), untyped_.ById(own)).status().code(),
+            Code::kFailedPrecondition);
 }
 
 TEST_F(Tables, NullFindsTheRowsThatLackAField) {
@@ -408,6 +428,18 @@ TEST_F(Tables, AWorkerFailsATaskUntilItIsADeadLetter) {
   WaitUntil([&] { return kv_.Get(KeyRange::Prefix("parcels/"))->kvs.empty(); });
   EXPECT_EQ(Stored("orders", 1)["cents"], 2);
   EXPECT_EQ(Stored("orders", 2)["cents"], 1);
+}
+
+TEST_F(Tables, OnlyTheTimeoutLimitsTheConflictsOfATask) {
+  ASSERT_TRUE(parcels_.Enqueue(kv_, {1}).ok());
+  std::atomic<int> runs = 0;
+  const auto conflict = [&](const ClaimedTask<Parcel>& /*task*/, Transaction& txn) {
+    txn.Put("seen", txn.Get("hot").value().value_or(""));
+    if (++runs <= 101) (void)kv_.Put("hot", "changed");
+  };
+  const QueueWorker worker = parcels_.Work(kv_.WithTimeout(kLongWait), conflict);
+  WaitUntil([&] { return Stored("parcels", 1).is_null(); });
+  EXPECT_EQ(errors_, 0);
 }
 
 TEST_F(Tables, AWorkerCommitsItsWritesWithAFailOrAnExtend) {

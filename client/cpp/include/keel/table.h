@@ -70,9 +70,9 @@ class Table {
   template <class Token = Blocking>
   auto Get(const KvOrTransaction& from, const RowId& id, Token&& token = {}) const {
     const auto decode = [calls = calls_](const internal::ReadResult& read) {
-      return DecodeValue(calls, read.answers[0], read.inserts);
+      return internal::DecodeFirstRow<T>(calls, read.answers[0], read.inserts);
     };
-    return from->Read(calls_.PlanGets(*from, {id}, {}), decode, std::forward<Token>(token));
+    return from->Fetch(calls_.PlanGets(*from, {id}, {}), decode, std::forward<Token>(token));
   }
 
   // Returns a Result<std::optional<TableRow<T>>>, with all fields or those of a Select().
@@ -84,8 +84,8 @@ class Table {
       if (read.answers[0].rows.empty()) return std::nullopt;
       return std::move(DecodeRows(calls, read).front());
     };
-    return from->Read(calls_.PlanGets(*from, {id}, fields.parts()), decode,
-                      std::forward<Token>(token));
+    return from->Fetch(calls_.PlanGets(*from, {id}, fields.parts()), decode,
+                       std::forward<Token>(token));
   }
   template <internal::TokenInsteadOf<Selection<Fields>> Token>
   auto GetRow(const KvOrTransaction& from, const RowId& id, Token&& token) const {
@@ -101,11 +101,22 @@ class Table {
              calls_](const internal::ReadResult& read) -> Result<std::vector<std::optional<T>>> {
       std::vector<std::optional<T>> values;
       for (const QueryResult& answer : read.answers) {
-        KEEL_ASSIGN_OR_RETURN(values.emplace_back(), DecodeValue(calls, answer, read.inserts));
+        KEEL_ASSIGN_OR_RETURN(values.emplace_back(),
+                              internal::DecodeFirstRow<T>(calls, answer, read.inserts));
       }
       return values;
     };
-    return from->Read(calls_.PlanGets(*from, ids, {}), decode, std::forward<Token>(token));
+    return from->Fetch(calls_.PlanGets(*from, ids, {}), decode, std::forward<Token>(token));
+  }
+
+  // These two name rows for Transaction::Read(), with all fields or those of a Select().
+  [[nodiscard]] RowRead<T, false> ById(const RowId& id,
+                                       const Selection<Fields>& fields = {}) const {
+    return {calls_, {id}, fields.parts()};
+  }
+  [[nodiscard]] RowRead<T, true> ByIds(std::vector<RowId> ids,
+                                       const Selection<Fields>& fields = {}) const {
+    return {calls_, std::move(ids), fields.parts()};
   }
 
   // Returns a Result<RowPage<T>>. In a transaction, a change of that page is a conflict.
@@ -115,8 +126,8 @@ class Table {
     const auto decode = [calls = calls_](const internal::ReadResult& read) -> Result<RowPage<T>> {
       return RowPage<T>{DecodeRows(calls, read), read.answers[0].cursor};
     };
-    return from->Read(calls_.PlanQuery(*from, query.parts(), /*count_only=*/false), decode,
-                      std::forward<Token>(token));
+    return from->Fetch(calls_.PlanQuery(*from, query.parts(), /*count_only=*/false), decode,
+                       std::forward<Token>(token));
   }
 
   // Returns a Result<int64_t> with the number of rows that Query() would find, without reading
@@ -127,8 +138,8 @@ class Table {
     const auto decode = [](const internal::ReadResult& read) {
       return Result<int64_t>(read.answers[0].count);
     };
-    return from->Read(calls_.PlanQuery(*from, query.parts(), /*count_only=*/true), decode,
-                      std::forward<Token>(token));
+    return from->Fetch(calls_.PlanQuery(*from, query.parts(), /*count_only=*/true), decode,
+                       std::forward<Token>(token));
   }
   template <internal::TokenInsteadOf<keel::Query<Fields>> Token>
   auto Count(const KvOrTransaction& from, Token&& token) const {
@@ -278,21 +289,11 @@ class Table {
     std::vector<TableRow<T>> rows;
     for (const internal::StoredRow& row : calls.RowsOf(read.answers[0], read.inserts)) {
       rows.push_back({row.id, internal::DecodeRow<T>(calls, row), row.references});
+      if (rows.back().value.ok() || row.references.empty()) continue;
+      Result<T> with_zeros = internal::DecodeRow<T>(calls, {row.id, row.json, {}});
+      if (with_zeros.ok()) rows.back().value_with_zeros.emplace(std::move(*with_zeros));
     }
     return rows;
-  }
-
-  static Result<std::optional<T>> DecodeValue(const internal::TableCalls& calls,
-                                              const QueryResult& answer,
-                                              const std::vector<Number>& inserts) {
-    const std::vector<internal::StoredRow> rows = calls.RowsOf(answer, inserts);
-    if (rows.empty()) return std::nullopt;
-    if (std::same_as<Fields, Untyped> && !rows[0].references.empty()) {
-      return calls.NameRowIn(FailedPrecondition("a field refers to a new row: use GetRow()"),
-                             rows[0].id);
-    }
-    KEEL_ASSIGN_OR_RETURN(T value, internal::DecodeRow<T>(calls, rows[0]));
-    return std::optional<T>(std::in_place, std::move(value));
   }
 
   internal::TableCalls calls_;

@@ -105,6 +105,7 @@ struct QueryRequest {
   std::vector<std::string> fields = {};         // if not empty, the rows have only these
   bool count_only = false;
   std::optional<uint64_t> digest = {};  // in Txn::Mode::kSteps: only check that the result has it
+  bool is_row = false;  // `range` is the key of a row, which may have a pending id or fields
 
   friend auto operator<=>(const QueryRequest&, const QueryRequest&) = default;
 };

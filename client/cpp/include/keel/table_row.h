@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -47,8 +48,11 @@ struct TableRow {
   RowId id;
   // An error that names the row if it does not fit into T. An update can repair such a row.
   Result<T> value;
-  // The fields that refer to inserts of the running transaction. An untyped row has 0 there.
+  // The fields that refer to inserts of the running transaction. Only a member of the type
+  // Reference can hold one, so the value of an untyped row is then an error.
   References references;
+  // In that case, this is the row with 0 in these fields.
+  std::optional<T> value_with_zeros = {};
 
   [[nodiscard]] int64_t number() const { return id.number(); }
 };
@@ -121,7 +125,54 @@ Result<T> DecodeRow(const TableCalls& table, const StoredRow& row) {
   return std::move(*value);
 }
 
+template <class T>
+Result<std::optional<T>> DecodeFirstRow(const TableCalls& table, const QueryResult& answer,
+                                        const std::vector<Number>& inserts) {
+  const std::vector<StoredRow> rows = table.RowsOf(answer, inserts);
+  if (rows.empty()) return std::nullopt;
+  KEEL_ASSIGN_OR_RETURN(T value, DecodeRow<T>(table, rows[0]));
+  return std::optional<T>(std::in_place, std::move(value));
+}
+
 }  // namespace internal
+
+// Names one row or a list of rows for Transaction::Read(). Table::ById() and ByIds() make it.
+template <class T, bool kIsList>
+class RowRead {
+ public:
+  // A missing row is std::nullopt.
+  using Value = std::conditional_t<kIsList, std::vector<std::optional<T>>, std::optional<T>>;
+
+  RowRead(internal::TableCalls table, std::vector<RowId> ids, std::vector<std::string> fields)
+      : table_(std::move(table)), ids_(std::move(ids)), fields_(std::move(fields)) {}
+
+ private:
+  friend class Transaction;
+
+  void AddQueries(const Transaction& txn, internal::ReadRequest* request) const {
+    const internal::ReadRequest own = table_.PlanGets(txn, ids_, fields_);
+    if (!own.ok()) *request = own.status();
+    if (request->ok()) (*request)->insert((*request)->end(), own->begin(), own->end());
+  }
+  // Takes the answers from `next` on, and keeps the first error.
+  Value Decode(const internal::ReadResult& read, size_t* next, Status* error) const {
+    std::vector<std::optional<T>> values;
+    while (values.size() < ids_.size()) {
+      auto value = internal::DecodeFirstRow<T>(table_, read.answers[(*next)++], read.inserts);
+      if (error->ok()) *error = value.status();
+      values.push_back(value.ok() ? std::move(*value) : std::optional<T>());
+    }
+    if constexpr (kIsList) {
+      return values;
+    } else {
+      return std::move(values.front());
+    }
+  }
+
+  internal::TableCalls table_;
+  std::vector<RowId> ids_;
+  std::vector<std::string> fields_;
+};
 
 // The row that an update of a transaction has left. Copies share it.
 template <class T>

@@ -23,6 +23,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -84,6 +85,9 @@ struct Expiry {
   bool never = false;  // removes the deadline or lease
 };
 
+template <class T, bool kIsList>
+class RowRead;
+
 namespace internal {
 
 class TableCalls;
@@ -101,12 +105,8 @@ struct ReadResult {
                                                        const KeyPart& after,
                                                        const ListOptions& options);
 
-// Only a Table can show an id or a field whose number the commit will give.
-[[nodiscard]] Status CheckNothingPending(const ReadResult& read);
-
 template <class T>
 Result<std::vector<std::optional<T>>> DecodeValues(const ReadResult& read) {
-  KEEL_RETURN_IF_ERROR(CheckNothingPending(read));
   std::vector<std::optional<T>> values;
   values.reserve(read.answers.size());
   for (const QueryResult& answer : read.answers) {
@@ -139,15 +139,15 @@ class Transaction {
   // Returns a Result<std::optional<T>>, which holds nothing if the key does not exist.
   template <class T = std::string, class Token = Blocking>
   auto Get(std::string key, Token&& token = {}) {
-    return Read(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,
-                std::forward<Token>(token));
+    return Fetch(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,
+                 std::forward<Token>(token));
   }
   // Returns a Result<std::vector<std::optional<T>>> in the order of the keys. One call reads up to
   // 2,000 of them.
   template <class T = std::string, class Token = Blocking>
   auto GetMany(std::vector<std::string> keys, Token&& token = {}) {
-    return Read(internal::QueriesForKeys(std::move(keys)), internal::DecodeValues<T>,
-                std::forward<Token>(token));
+    return Fetch(internal::QueriesForKeys(std::move(keys)), internal::DecodeValues<T>,
+                 std::forward<Token>(token));
   }
   // Returns a Result<std::vector<Row<T>>> with the keys below the prefix, in their order. A key
   // that another client adds to the listed part of the range, or deletes from it, is a conflict.
@@ -165,7 +165,6 @@ class Transaction {
                  Token&& token = {}) {
     const auto decode =
         [offset = prefix.size()](const internal::ReadResult& read) -> Result<std::vector<Row<T>>> {
-      KEEL_RETURN_IF_ERROR(internal::CheckNothingPending(read));
       std::vector<Row<T>> rows;
       for (const KeyValue& kv : read.answers[0].rows) {
         KEEL_ASSIGN_OR_RETURN(T value, internal::DecodeValue<T>(kv.key, kv.value));
@@ -173,8 +172,34 @@ class Transaction {
       }
       return rows;
     };
-    return Read(internal::QueriesForList(prefix, after, options), decode,
-                std::forward<Token>(token));
+    return Fetch(internal::QueriesForList(prefix, after, options), decode,
+                 std::forward<Token>(token));
+  }
+
+  // Reads rows of several tables in one call. Returns a Result of a std::tuple, with the value of
+  // each Table::ById() and Table::ByIds():
+  //
+  //   auto [shop, goods] = txn.Read(shops.ById(1, Select(&Shop::tax)), items.ByIds(ids)).value();
+  template <class... T, bool... kIsList>
+  auto Read(const RowRead<T, kIsList>&... reads) {
+    return Read(std::tuple(reads...), Blocking());
+  }
+  // Before a token, the reads go into a tuple.
+  template <class... Reads, class Token>
+  auto Read(const std::tuple<Reads...>& reads, Token&& token) {
+    using Values = std::tuple<typename Reads::Value...>;
+    internal::ReadRequest request = std::vector<QueryRequest>();
+    std::apply([&](const Reads&... read) { (read.AddQueries(*this, &request), ...); }, reads);
+    const auto decode = [reads](const internal::ReadResult& result) -> Result<Values> {
+      size_t next = 0;
+      Status error;
+      Values values = std::apply(
+          [&](const Reads&... read) { return Values{read.Decode(result, &next, &error)...}; },
+          reads);
+      KEEL_RETURN_IF_ERROR(error);
+      return values;
+    };
+    return Fetch(std::move(request), decode, std::forward<Token>(token));
   }
 
   template <class T>
@@ -222,15 +247,15 @@ class Transaction {
   using Rows = Result<internal::ReadResult>;
 
   explicit Transaction(std::shared_ptr<State> state) : state_(std::move(state)) {}
-  // This is the transaction of a task. It may run for any time, and a fixed number of conflicts
-  // ends it. Its commit finishes the task.
+  // This is the transaction of a task. It may run for any time, so the timeout of `kv` begins
+  // only at its first conflict. Its commit finishes the task.
   Transaction(Kv kv, SettleRequest finish);
 
   // `decode` turns a ReadResult into a Result. With a token, the operation shares the state, so it
   // may outlive the Transaction. It cannot be copied, because a second run would only repeat the
   // answer of the first.
   template <class Decode, class Token>
-  auto Read(internal::ReadRequest request, Decode decode, Token&& token) {
+  auto Fetch(internal::ReadRequest request, Decode decode, Token&& token) {
     using Answer = std::invoke_result_t<Decode&, const internal::ReadResult&>;
     if constexpr (internal::IsBlocking<Token>) {
       const Rows rows = ReadStored(request);

@@ -31,6 +31,28 @@ struct Narrow {
   NarrowAddress address;
 };
 KEEL_JSON(Narrow, count, address)
+struct Warehouse {
+  int64_t tax = 0;
+  int64_t orders = 0;
+};
+KEEL_JSON(Warehouse, tax, orders)
+struct District {
+  int64_t tax = 0;
+  int64_t next_order = 0;
+};
+KEEL_JSON(District, tax, next_order)
+struct Customer {
+  int64_t discount = 0;
+};
+KEEL_JSON(Customer, discount)
+struct Item {
+  int64_t price = 0;
+};
+KEEL_JSON(Item, price)
+struct Stock {
+  int64_t count = 0;
+};
+KEEL_JSON(Stock, count)
 
 Json PlaceOrder(const Kv& kv, const Table<Order>& orders, const Json& request) {
   const Queue<Shipment> queue(request.at("queue").get<std::string>());
@@ -163,7 +185,7 @@ class ProgramRun {
     return id.number() != 0 || id.text() == "0" ? Json(id.number()) : Json(id.text());
   }
   [[nodiscard]] Json ShowValue(const TableRow<Json>& row) const {
-    Json value = Unwrap(row.value);
+    Json value = row.references.empty() ? Unwrap(row.value) : row.value_with_zeros.value();
     for (const auto& [field, reference] : row.references) value[field] = ShowReference(reference);
     return value;
   }
@@ -179,6 +201,45 @@ Json RunProgram(Transaction& txn, const Json& program) {
   return {{"results", results}};
 }
 
+Json Sell(const Kv& kv, const Json& request) {
+  const Table<Stock> stock(request.at("table").get<std::string>());
+  const auto sell = [&](Transaction& txn) {
+    stock.Update(txn, 1, Add(&Stock::count, -1, {.min = 0}));
+    if (stock.Get(txn, 1).ok()) return true;
+    Unwrap(stock.Update(kv, 1, Add(&Stock::count, 1)));
+    return false;
+  };
+  return {{"sold", Unwrap(Transact(kv, sell))}};
+}
+
+Json PlaceNewOrder(const Kv& kv, const Json& request) {
+  const Table<Warehouse> warehouses("warehouses");
+  const Table<District> districts("districts");
+  const Table<Customer> customers("customers");
+  const Table<Item> items("items");
+  const Table<Stock> stock("stock");
+  const auto numbers = request.at("items").get<std::vector<int64_t>>();
+  const std::vector<RowId> ids(numbers.begin(), numbers.end());
+  int runs = 0;
+  Unwrap(Transact(kv, [&](Transaction& txn) {
+    const auto [warehouse, district, customer, goods, counts] = Unwrap(txn.Read(
+        warehouses.ById(1, Select(&Warehouse::tax)),
+        districts.ById(1, Select(&District::tax, &District::next_order)),
+        customers.ById(1, Select(&Customer::discount)), items.ByIds(ids), stock.ByIds(ids)));
+    if (++runs <= request.at("conflicts").get<int>())
+      Unwrap(districts.Update(kv, 1, Add(&District::next_order, 1)));
+    int64_t total = warehouse.value().tax + district.value().tax - customer.value().discount;
+    for (size_t i = 0; i < ids.size(); ++i) {
+      total += goods[i].value().price;
+      stock.Update(txn, ids[i], Set(&Stock::count, counts[i].value().count - 1));
+    }
+    warehouses.Update(txn, 1, Add(&Warehouse::orders, 1));
+    districts.Update(txn, 1, Add(&District::next_order, 1));
+    Table<Json>("orders").InsertWithId(txn, district.value().next_order, Json{{"total", total}});
+  }));
+  return {{"runs", runs}};
+}
+
 }  // namespace
 
 std::optional<Json> RunOnTable(const Kv& kv, const std::string& op, const Json& request) {
@@ -187,6 +248,8 @@ std::optional<Json> RunOnTable(const Kv& kv, const std::string& op, const Json& 
     return Unwrap(
         Transact(kv, [&](Transaction& txn) { return RunProgram(txn, request.at("program")); }));
   }
+  if (op == "sell") return Sell(kv, request);
+  if (op == "new_order") return PlaceNewOrder(kv, request);
   if (op == "order") return PlaceOrder(kv, Table<Order>(table), request);
   if (op == "insert") {
     return Json{{"number", Unwrap(Table<Order>(table).Insert(kv, request.get<Order>()))}};

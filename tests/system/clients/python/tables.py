@@ -62,6 +62,52 @@ async def op_modify(client, request):
     await wait(client.modify(keel.Table(request["table"], Narrow), request["row"], change))
 
 
+async def op_sell(client, request):
+    stock = keel.Table(request["table"])
+
+    async def sell(txn):
+        txn.update(stock, 1, add={"count": -1}, min={"count": 0})
+        try:
+            await wait(txn.get_row(stock, 1))
+        except keel.KeelError:
+            await wait(client.update(stock, 1, add={"count": 1}))
+            return False
+        return True
+
+    return {"sold": await wait(client.transact(for_client(sell)))}
+
+
+async def op_new_order(client, request):
+    names = "warehouses", "districts", "customers", "items", "stock", "orders"
+    warehouses, districts, customers, items, stock, orders = map(keel.Table, names)
+    ids, runs = request["items"], 0
+
+    async def place(txn):
+        nonlocal runs
+        warehouse, district, customer, goods, counts = await wait(
+            txn.read(
+                warehouses.select("tax").by_id(1),
+                districts.select("tax", "next_order").by_id(1),
+                customers.select("discount").by_id(1),
+                items.by_ids(ids),
+                stock.by_ids(ids),
+            )
+        )
+        runs += 1
+        if runs <= request["conflicts"]:
+            await wait(client.update(districts, 1, add={"next_order": 1}))
+        total = warehouse["tax"] + district["tax"] - customer["discount"]
+        for id, item, left in zip(ids, goods, counts):
+            total += item["price"]
+            txn.update(stock, id, set={"count": left["count"] - 1})
+        txn.update(warehouses, 1, add={"orders": 1})
+        txn.update(districts, 1, add={"next_order": 1})
+        txn.insert(orders, {"total": total}, id=district["next_order"])
+
+    await wait(client.transact(for_client(place)))
+    return {"runs": runs}
+
+
 async def run_program(txn, program):
     inserts = []
 

@@ -74,6 +74,7 @@ class StepsTest : public testing::Test {
   }
   static QueryOp Where(const std::string& equal) { return {.table = "t", .equal = equal}; }
   static QueryOp Get(const std::string& key) { return {.keys = {.begin = key}}; }
+  static QueryOp GetRow(const std::string& key) { return {.keys = {.begin = key}, .is_row = true}; }
 
   StoreWorld world_;
 };
@@ -90,8 +91,8 @@ TEST_F(StepsTest, AnInsertShowsNoNumberAndConflictsWithNoOtherInsert) {
   EXPECT_EQ(found.rows[0].key, "t/" + PendingId(1));
   EXPECT_EQ(found.rows[0].value, R"({"a":0,"b":3})");
   EXPECT_EQ(found.pending_fields, (std::vector<PendingField>{{0, {"a", 0}}}));
-  EXPECT_EQ(txn.Read(Get("t/" + PendingId(0))).rows.at(0).value, R"({"a":1})");
-  EXPECT_EQ(txn.Read({.table = "q"}).rows.size(), 1U);
+  EXPECT_EQ(txn.Read(GetRow("t/" + PendingId(0))).rows.at(0).value, R"({"a":1})");
+  EXPECT_EQ(txn.Read({.table = "q", .count_only = true}).count, 1U);
   world_.Apply(TxnOp{.success = {InsertOp{.table = "t", .value = R"({"a":7})"}}});
   world_.now_ms += 100;
   ASSERT_EQ(txn.Commit(), "ok");
@@ -103,11 +104,11 @@ TEST_F(StepsTest, ANumberThatTheProgramNamesIsNeverAReference) {
   txn.Write(InsertOp{.table = "t", .value = "{}"});
   txn.Write(InsertOp{.table = "t", .value = "{}", .references = {{"a", 0}}});
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .set = R"({"a":1})"});
-  EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
+  EXPECT_EQ(txn.Read(GetRow("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .references = {{"a", 0}}});
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .remove = {"a"}, .add = {{"a", 1}}});
-  EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
-  EXPECT_EQ(txn.Read(Get("t/" + IdOfNumber(1))).rows.at(0).key, "t/" + PendingId(0));
+  EXPECT_EQ(txn.Read(GetRow("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
+  EXPECT_EQ(txn.Read(GetRow("t/" + IdOfNumber(1))).rows.at(0).key, "t/" + PendingId(0));
   EXPECT_EQ(txn.Commit(), "ok");
 }
 
@@ -123,10 +124,36 @@ TEST_F(StepsTest, NeitherAPendingIdNorACursorWidensARange) {
 
 TEST_F(StepsTest, AReferenceIsNoIdInAnotherTable) {
   world_.Apply(TableOp{.name = "u"});
+  const std::string key = "u/" + PendingId(0);
   StepSender txn(&world_);
   txn.Write(InsertOp{.table = "t", .value = "{}"});
-  txn.Write(InsertOp{.table = "u", .id = PendingId(0), .value = "{}"});
-  EXPECT_EQ(txn.Commit(), KvErrorText(KvError::kBadTableRequest));
+  const auto commit_with = [&](RequestOp op) {
+    StepSender copy = txn;
+    copy.Write(std::move(op));
+    return copy.Commit();
+  };
+  EXPECT_EQ(commit_with(InsertOp{.table = "u", .id = PendingId(0), .value = "{}"}),
+            KvErrorText(KvError::kBadRow));
+  EXPECT_EQ(commit_with(PutOp{.key = key, .value = "{}"}), KvErrorText(KvError::kBadRow));
+  EXPECT_EQ(commit_with(DeleteRangeOp{{key}}), KvErrorText(KvError::kBadTableRequest));
+  EXPECT_EQ(txn.TryRead(GetRow(key)).error, KvError::kBadTableRequest);
+  EXPECT_EQ(world_.Apply(PutOp{.key = key, .value = "{}"}).error, KvError::kBadRow);
+  EXPECT_EQ(commit_with(PutOp{.key = "binary/" + PendingId(0)}), "ok");
+}
+
+TEST_F(StepsTest, OnlyAReadOfRowsShowsAPendingIdOrNumberAndNoneShowsAnOwnTask) {
+  StepSender txn(&world_);
+  txn.Write(InsertOp{.table = "t", .value = "{}"});
+  txn.Write(InsertOp{.table = "t", .id = "x", .value = R"({"b":1})", .references = {{"a", 0}}});
+  txn.Write(InsertOp{.table = "q", .value = "{}", .references = {{"row", 0}}, .is_task = true});
+  for (const QueryOp& query : {Get("t/x"), Get("t/" + PendingId(0)), Get("t/" + IdOfNumber(1)),
+                               QueryOp{.limit = 1, .keys = PrefixRange("t/")},
+                               QueryOp{.table = "q"}, GetRow("q/" + IdOfNumber(1))}) {
+    EXPECT_EQ(txn.TryRead(query).error, KvError::kBadTableRequest) << query.range().begin;
+  }
+  EXPECT_EQ(txn.Read({.keys = {.begin = "t/x"}, .fields = {"b"}}).rows.size(), 1U);
+  EXPECT_EQ(txn.Read({.keys = PrefixRange("t/"), .count_only = true}).count, 2U);
+  EXPECT_EQ(txn.Commit(), "ok");
 }
 
 TEST_F(StepsTest, ARowBetweenTwoPagesIsAConflict) {

@@ -47,6 +47,8 @@ type request struct {
 	Row                int64
 	Most               *int
 	City               *string
+	Items              []int64
+	Conflicts          int
 	Workers            int
 	ClaimMs            int64 `json:"claim_ms"`
 

@@ -69,6 +69,58 @@ func finishTwice(client *keel.Client, r *request) (object, error) {
 	return nil, task.Finish(background, client)
 }
 
+type stockRow struct {
+	Count int64 `json:"count"`
+}
+
+func sell(client *keel.Client, r *request) (object, error) {
+	stock, isSold := keel.NewTable[stockRow](r.Table), false
+	err := client.Transact(background, func(ctx context.Context, tx *keel.Tx) error {
+		stock.UpdateTx(tx, 1, keel.Increment("count", -1, keel.Min(0)))
+		_, err := stock.Get(ctx, tx, 1)
+		if isSold = err == nil; isSold {
+			return nil
+		}
+		return stock.Update(ctx, client, 1, keel.Increment("count", 1))
+	})
+	return object{"sold": isSold}, err
+}
+
+func placeNewOrder(client *keel.Client, r *request) (object, error) {
+	type numbers = map[string]int64
+	table := func(name string) keel.Table[numbers] { return keel.NewTable[numbers](name) }
+	warehouses, districts, stock := table("warehouses"), table("districts"), keel.NewTable[stockRow]("stock")
+	runs := 0
+	err := client.Transact(background, func(ctx context.Context, tx *keel.Tx) (err error) {
+		var warehouse, district, customer *numbers
+		goods, counts := make([]*numbers, len(r.Items)), make([]*stockRow, len(r.Items))
+		reads := []keel.RowRead{
+			warehouses.ByID(&warehouse, 1, "tax"),
+			districts.ByID(&district, 1, "tax", "next_order"),
+			table("customers").ByID(&customer, 1, "discount"),
+		}
+		for i, id := range r.Items {
+			reads = append(reads, table("items").ByID(&goods[i], id), stock.ByID(&counts[i], id))
+		}
+		if err := keel.Read(ctx, tx, reads...); err != nil {
+			return err
+		}
+		if runs++; runs <= r.Conflicts {
+			err = districts.Update(ctx, client, 1, keel.Increment("next_order", 1))
+		}
+		total := (*warehouse)["tax"] + (*district)["tax"] - (*customer)["discount"]
+		for i, id := range r.Items {
+			total += (*goods[i])["price"]
+			stock.UpdateTx(tx, id, keel.Set("count", counts[i].Count-1))
+		}
+		warehouses.UpdateTx(tx, 1, keel.Increment("orders", 1))
+		districts.UpdateTx(tx, 1, keel.Increment("next_order", 1))
+		table("orders").InsertWithIDTx(tx, (*district)["next_order"], numbers{"total": total})
+		return err
+	})
+	return object{"runs": runs}, err
+}
+
 func work(client *keel.Client, r *request) (object, error) {
 	ctx, stop := context.WithCancel(background)
 	running := stream{cancel: stop, done: make(chan struct{})}

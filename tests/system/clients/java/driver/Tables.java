@@ -1,14 +1,20 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicInteger;
+import keel.client.Bounds;
 import keel.client.KeelClient;
 import keel.client.Query;
 import keel.client.Reference;
+import keel.client.RowRead;
 import keel.client.Table;
 import keel.client.Task;
 import keel.client.TaskQueue;
 import keel.client.Update;
 import keel.client.Workers;
+import keel.client.errors.KeelException;
 
 /** Runs the requests for tables and queues. */
 final class Tables {
@@ -19,6 +25,18 @@ final class Tables {
   record Address(String city) {}
 
   record Narrow(long count, Address address) {}
+
+  record Warehouse(long tax, long orders) {}
+
+  record District(long tax, long next_order) {}
+
+  record Customer(long discount) {}
+
+  record Item(long price) {}
+
+  record Stock(long count) {}
+
+  record Bill(long total) {}
 
   private Tables() {}
 
@@ -60,6 +78,53 @@ final class Tables {
     client.finish(task);
     client.finish(task);
     return Wire.object();
+  }
+
+  static ObjectNode sell(KeelClient client, JsonNode request) {
+    Table<Stock> stock = table(request, Stock.class);
+    return client.transact(
+        txn -> {
+          txn.update(stock, 1, new Update().add("count", -1, Bounds.atLeast(0)));
+          try {
+            return Wire.object("sold", txn.get(stock, 1).isPresent());
+          } catch (KeelException e) {
+            client.update(stock, 1, new Update().add("count", 1));
+            return Wire.object("sold", false);
+          }
+        });
+  }
+
+  static ObjectNode newOrder(KeelClient client, JsonNode request) {
+    Table<Warehouse> warehouses = Table.of("warehouses", Warehouse.class);
+    Table<District> districts = Table.of("districts", District.class);
+    Table<Stock> stock = Table.of("stock", Stock.class);
+    List<Long> ids = new ArrayList<>();
+    request.get("items").forEach(id -> ids.add(id.asLong()));
+    var warehouse = warehouses.byId(1, "tax");
+    var district = districts.byId(1, "tax", "next_order");
+    var customer = Table.of("customers", Customer.class).byId(1, "discount");
+    var goods = Table.of("items", Item.class).byIds(ids);
+    var counts = stock.byIds(ids);
+    var runs = new AtomicInteger();
+    client.transactWithoutResult(
+        txn -> {
+          RowRead.Results found = txn.read(warehouse, district, customer, goods, counts);
+          if (runs.incrementAndGet() <= request.get("conflicts").asInt()) {
+            client.update(districts, 1, new Update().add("next_order", 1));
+          }
+          District own = found.get(district).orElseThrow();
+          long total = found.get(warehouse).orElseThrow().tax() + own.tax();
+          total -= found.get(customer).orElseThrow().discount();
+          for (int i = 0; i < ids.size(); i++) {
+            total += found.get(goods).get(i).orElseThrow().price();
+            long left = found.get(counts).get(i).orElseThrow().count();
+            txn.update(stock, ids.get(i), new Update().set("count", left - 1));
+          }
+          txn.update(warehouses, 1, new Update().add("orders", 1));
+          txn.update(districts, 1, new Update().add("next_order", 1));
+          txn.insert(Table.of("orders", Bill.class), own.next_order(), new Bill(total));
+        });
+    return Wire.object("runs", runs.get());
   }
 
   static Workers work(KeelClient client, JsonNode request) {

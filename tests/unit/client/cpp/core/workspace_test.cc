@@ -87,17 +87,6 @@ TEST_F(Steps, APutOrADeleteAnswersAGetWithoutACall) {
   EXPECT_EQ(Commit(), "W W");
 }
 
-TEST_F(Steps, TheNextRunFetchesTheEarlierKeysTogetherAndChecksThoseThatItUses) {
-  EXPECT_EQ(Get({"a", "b", "c", "d"}), "a b c d;");
-  workspace_.Restart();
-  Write(AddRequest("a", 1));
-  Write(PutRequest("d", "1"));
-  EXPECT_EQ(Get({"a", "d"}), "b c d W W a;");
-  EXPECT_EQ(last_.answers.at(1).rows.size(), 1U);
-  EXPECT_EQ(Get({"b"}), "");
-  EXPECT_EQ(Commit(), "W W [a] [b]");
-}
-
 TEST_F(Steps, ALargeReadLeavesRoomForTheWrites) {
   std::vector<std::string> keys;
   for (int i = 0; i < 2500; ++i) keys.push_back(std::to_string(i));

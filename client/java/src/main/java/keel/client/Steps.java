@@ -3,13 +3,12 @@ package keel.client;
 import com.google.protobuf.ByteString;
 import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.LinkedHashSet;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import java.util.stream.Stream;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.QueryRequest;
 import keel.client.internal.api.QueryResponse;
@@ -25,7 +24,6 @@ import keel.client.internal.api.TxnResponse;
  */
 final class Steps {
   private static final int STEPS_MAX = 2_000;
-  private static final int PREFETCHES_MAX = 100;
 
   /** The references of this run have this owner. It is small, because they outlive the run. */
   final Object owner = new Object();
@@ -37,10 +35,11 @@ final class Steps {
   private final TxnRequest.Builder commit = TxnRequest.newBuilder().setMode(TxnRequest.Mode.STEPS);
   private final List<Write> writes = new ArrayList<>();
   private final Map<Read, QueryResponse> fetched = new HashMap<>();
-  private final Set<Read> used = new LinkedHashSet<>();
-  private List<QueryRequest> prefetches = List.of();
+  private final Set<Read> used = new HashSet<>();
   private long revision;
-  private boolean isCompacted;
+  // A failed read ends the transaction, even if the function catches its error. Otherwise the
+  // commit could accept a write that the function has seen refused.
+  private RuntimeException failure;
 
   private record Write(
       RequestOp operation, int position, List<KeySpan> spans, Consumer<ResponseOp> onCommitted) {}
@@ -56,21 +55,9 @@ final class Steps {
     this.send = send;
   }
 
-  /** Returns the steps of the next run, whose first request repeats this run's reads. */
-  Steps next() {
-    var next = new Steps(send);
-    next.prefetches =
-        used.stream()
-            .filter(read -> !read.needsWrites())
-            .map(Read::query)
-            .limit(PREFETCHES_MAX)
-            .toList();
-    return next;
-  }
-
   /** Returns whether a read has failed because the revision was compacted meanwhile. */
   boolean isCompacted() {
-    return isCompacted;
+    return failure instanceof KeelException.Compacted;
   }
 
   void write(RequestOp operation) {
@@ -94,6 +81,7 @@ final class Steps {
   }
 
   List<QueryResponse> read(List<QueryRequest> queries) {
+    throwIfFailed();
     List<Read> reads = queries.stream().map(this::toRead).toList();
     fetch(reads.stream().filter(read -> findOwnValue(read) == null).toList());
     return reads.stream().map(this::use).toList();
@@ -101,6 +89,7 @@ final class Steps {
 
   /** Returns false after a conflict. */
   boolean commit() {
+    throwIfFailed();
     // The reads were made at one revision, so without writes there is nothing to check.
     if (writes.isEmpty()) {
       return true;
@@ -110,6 +99,12 @@ final class Steps {
       writes.forEach(write -> write.onCommitted.accept(reply.getResponses(write.position)));
     }
     return reply.getSucceeded();
+  }
+
+  private void throwIfFailed() {
+    if (failure != null) {
+      throw failure;
+    }
   }
 
   private Read toRead(QueryRequest query) {
@@ -124,7 +119,9 @@ final class Steps {
   /** Returns the result of a get whose key was last put or deleted by this run, or else null. */
   private QueryResponse findOwnValue(Read read) {
     ByteString key = read.query.getKey();
-    boolean isWholeKey = read.query.equals(QueryRequest.newBuilder().setKey(key).build());
+    boolean isWholeKey =
+        read.query.equals(
+            QueryRequest.newBuilder().setKey(key).setIsRow(read.query.getIsRow()).build());
     if (read.lastWrite < 0 || !isWholeKey) {
       return null;
     }
@@ -149,16 +146,8 @@ final class Steps {
   }
 
   private void fetch(List<Read> wanted) {
-    if (wanted.stream().allMatch(fetched::containsKey)) {
-      return;
-    }
-    Stream<Read> likely = prefetches.stream().map(this::toRead).filter(read -> !read.needsWrites());
     List<Read> missing =
-        Stream.concat(likely, wanted.stream())
-            .filter(read -> !fetched.containsKey(read))
-            .distinct()
-            .toList();
-    prefetches = List.of();
+        wanted.stream().filter(read -> !fetched.containsKey(read)).distinct().toList();
     List<Write> sent = missing.stream().anyMatch(Read::needsWrites) ? writes : List.of();
     int room = Math.max(1, STEPS_MAX - sent.size());
     for (int i = 0; i < missing.size(); i += room) {
@@ -173,8 +162,8 @@ final class Steps {
     TxnResponse reply;
     try {
       reply = send.apply(txn.build());
-    } catch (KeelException.Compacted e) {
-      isCompacted = true;
+    } catch (RuntimeException e) {
+      failure = e;
       throw e;
     }
     if (revision == 0) {

@@ -66,6 +66,16 @@ public final class Table<T> {
     return definition.getName();
   }
 
+  /** Names a row, or only the given fields of it, for {@link Transaction#read}. */
+  public RowRead<Optional<T>> byId(Object id, String... fields) {
+    return new RowRead<>(this, List.of(id), fields, true);
+  }
+
+  /** Like {@link #byId}, for many rows. The results have the order of the ids. */
+  public RowRead<List<Optional<T>>> byIds(List<?> ids, String... fields) {
+    return new RowRead<>(this, ids, fields, false);
+  }
+
   RowType typeIn(Values values) {
     return values.rowType(type);
   }
@@ -91,6 +101,7 @@ public final class Table<T> {
     return QueryRequest.newBuilder()
         .setKey(Key.encode(keyOf(id, owner)))
         .addAllFields(List.of(fields))
+        .setIsRow(true)
         .build();
   }
 

@@ -10,6 +10,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
 import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.internal.api.QueryRequest;
@@ -24,7 +25,8 @@ import keel.client.internal.api.UpdateRequest;
  * function's own writes, which have no revisions yet. Writes take effect together at the commit.
  *
  * <p>If the cluster refuses a write, the commit reports that, or an earlier read that depends on
- * the transaction's writes.
+ * the transaction's writes. After a read has failed, the transaction fails with that error, even if
+ * the function catches it.
  *
  * <p>A transaction that writes can have 2,000 reads and writes. It is valid only while the function
  * runs, and is not thread-safe.
@@ -121,8 +123,7 @@ public final class Transaction {
 
   /**
    * Reads a row, or only the given fields; a change of another field is then no conflict. A field
-   * that refers to an insert of this transaction is 0, unless its type can hold a {@link
-   * Reference}.
+   * that refers to an insert of this transaction needs a type that can hold a {@link Reference}.
    */
   public <T> Optional<T> get(Table<T> table, Object id, String... fields) {
     return getAll(table, List.of(id), fields).get(0);
@@ -130,10 +131,14 @@ public final class Transaction {
 
   /** Reads many rows, as {@link #getAll(List)} does. */
   public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids, String... fields) {
-    var gets = ids.stream().map(id -> table.toGet(values, id, steps.owner, fields)).toList();
-    return steps().read(gets).stream()
-        .map(reply -> table.toValue(values, reply, steps.inserts))
-        .toList();
+    RowRead<List<Optional<T>>> rows = table.byIds(ids, fields);
+    return read(rows).get(rows);
+  }
+
+  /** Reads rows of several tables with one request. {@link RowRead} has an example. */
+  public RowRead.Results read(RowRead<?>... reads) {
+    var gets = Stream.of(reads).flatMap(read -> read.toGets(values, steps.owner)).toList();
+    return new RowRead.Results(reads, steps().read(gets).iterator(), values, steps.inserts);
   }
 
   /** Reads a page of rows. A row that enters, leaves or changes this page is a conflict. */
@@ -248,8 +253,8 @@ public final class Transaction {
             caller
                 .withTimeoutUs(Math.max(callUsMin, endUs - Time.nowUs()))
                 .call(Operation.txn(request));
-    var steps = new Steps(send);
-    for (int conflicts = 0; ; conflicts++, steps = steps.next()) {
+    for (int conflicts = 0; ; conflicts++) {
+      var steps = new Steps(send);
       var txn = new Transaction(caller.values(), steps);
       try {
         T result = function.apply(txn);
@@ -295,10 +300,6 @@ public final class Transaction {
   }
 
   private List<KeyValue> toEntries(QueryResponse reply) {
-    if (reply.getPendingFieldsCount() > 0) {
-      throw new KeelException.InvalidArgument(
-          "a row needs the number of an insert of this transaction: read it through its table");
-    }
     return reply.getRowsList().stream().map(entry -> new KeyValue(entry, values)).toList();
   }
 

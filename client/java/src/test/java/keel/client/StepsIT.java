@@ -92,7 +92,7 @@ class StepsIT {
           assertEquals(1, txn.count(orders, ofAnn));
           txn.update(orders, 1, ADD_CENT);
           assertEquals(6, txn.get(orders, 1).orElseThrow().cents());
-          txn.insert(orders, TEA);
+          txn.insert(orders, 2, TEA);
           assertEquals(2, txn.count(orders, ofAnn));
           assertEquals(2, txn.list(Range.prefix("own/")).size());
           txn.delete(orders, 1);
@@ -215,18 +215,5 @@ class StepsIT {
     Consumer<Transaction> many =
         txn -> assertEquals(999, txn.getAll(keys).stream().flatMap(Optional::stream).count());
     assertEquals(2, countCalls(many));
-  }
-
-  @Test
-  void theRunAfterAConflictFetchesItsReadsTogether() {
-    Consumer<Transaction> function =
-        txn -> {
-          txn.get("again.a");
-          if (txn.get("again.b").isEmpty()) {
-            keel.put("again.b", "v");
-          }
-          txn.put("again.a", "v");
-        };
-    assertEquals(3 + 2, countCalls(function));
   }
 }

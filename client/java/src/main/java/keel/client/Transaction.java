@@ -194,8 +194,7 @@ public final class Transaction {
 
   /** Reads a row and writes the function's changes, as {@link KeelClient#modify} does. */
   public <T> T modify(Table<T> table, Object id, UnaryOperator<T> change) {
-    String missing = "the row does not exist: key \"" + table.keyOf(id, steps.owner) + "\"";
-    T before = get(table, id).orElseThrow(() -> new KeelException.NotFound(missing));
+    T before = get(table, id).orElseThrow(() -> missingRowError(table.keyOf(id, steps.owner)));
     Values complete = table.typeIn(values).complete;
     // This comes first, because the function may change the object itself.
     String base = complete.toJson(before, steps.owner).text();
@@ -286,6 +285,12 @@ public final class Transaction {
       throw conflictError(earlierConflicts + 1);
     }
     Caller.sleep(pauseMs);
+  }
+
+  private static KeelException missingRowError(Key key) {
+    var error = new KeelException.NotFound("the row does not exist: key \"" + key + "\"");
+    error.initDetails("RowNotFound", Key.encode(key).toByteArray(), "");
+    return error;
   }
 
   private static KeelException conflictError(int conflicts) {

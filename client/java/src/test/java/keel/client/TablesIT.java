@@ -139,7 +139,9 @@ class TablesIT {
     assertThrows(
         KeelException.AlreadyExists.class, () -> keel.insert(users, "a", new Order("bob", 1)));
     assertThrows(KeelException.NotFound.class, () -> keel.update(users, 7, new Update()));
-    assertThrows(KeelException.NotFound.class, () -> keel.modify(users, 7, row -> row));
+    var missing =
+        assertThrows(KeelException.NotFound.class, () -> keel.modify(users, "b", row -> row));
+    assertEquals(Optional.of("errors/b"), missing.key());
     Update overdraw = new Update().add("cents", -6, Bounds.atLeast(0));
     assertThrows(KeelException.OutOfRange.class, () -> keel.update(users, "a", overdraw));
     Update fraction = new Update().set("user", 1.5);

@@ -111,6 +111,18 @@ def test_a_running_client_leaves_its_cluster_when_that_is_fenced(clusters, drive
         for_each(drivers, move_on)
 
 
+def test_a_write_fails_at_once_while_only_writes_are_fenced(clusters, drivers):
+    """The members still answer the client's discovery, which must not make it forget their refusals."""
+    def write(driver):
+        with driver.connect(*clusters.old_endpoints, **clusters.options) as client:
+            for _ in range(5):
+                with fails("fenced"):
+                    client.put(key="k", value="v")
+
+    clusters.old_gateway.fence(FENCE_WRITES)
+    for_each(drivers, write)
+
+
 def test_a_client_with_only_fenced_endpoints_fails_at_once_until_the_fence_is_undone(clusters, drivers):
     def start(driver):
         running, new = (stack.enter_context(driver.open(*clusters.old_endpoints, **clusters.options)) for _ in range(2))

@@ -16,7 +16,7 @@ namespace keel {
 
 namespace {
 
-// A member that returns internal errors this often will not succeed on further attempts.
+// After so many internal errors or refusals of a proxy in a row, no further attempt will succeed.
 constexpr uint32_t kAmbiguousFailuresMax = 3;
 constexpr uint32_t kAttemptTimeoutsCounted = 4;
 constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
@@ -325,7 +325,11 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
     return;
   }
   call->failed_at = endpoint;
-  if (IsReplyOfMember(status)) call->last_refusal = status;
+  if (IsReplyOfMember(status)) {
+    call->last_refusal = status;
+    // Otherwise a web server at a stale address could end a call during an election.
+    if (!IsAmbiguous(status)) call->ambiguous_failures = 0;
+  }
   if (AdvisesRetry(status, ErrorRetry::kAtVoter)) endpoint->learner = true;
   if (AdvisesRetry(status, ErrorRetry::kAtOtherAddress)) endpoint->verified = false;
   if (AdvisesRetry(status, ErrorRetry::kAtOtherCluster)) member_discovery_.OnFenced(endpoint);

@@ -109,7 +109,9 @@ EndpointPool::Endpoint* EndpointPool::Pick(const Route& route, const Endpoint* n
   if (route.WantsLeader() && leader_ != nullptr && IsUp(*leader_) && leader_ != not_this)
     return leader_;
   if (route.kind == Route::Kind::kLeader) return leader_;
-  if (environment_.options->balance == Balance::kPickFirst && CountCandidates() > 1) {
+  // Discovery picks no fenced member, so if all are fenced, they take turns below.
+  if (environment_.options->balance == Balance::kPickFirst && CountCandidates() > 1 &&
+      !AreSeedsFencedSince(1)) {
     return first_;
   }
   FindCandidates(route);

@@ -28,9 +28,9 @@ bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rul
 }
 
 Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* caller) const {
-  // This comes first, because the client's token may belong to the cluster that has taken over.
-  if (caller->avoids_fenced && now.fence() == kv::Fence::kReadsAndWrites)
-    return StatusOf(ApiError::kFenced);
+  // This comes first, because the client's token may belong to the cluster that has taken over. It
+  // also holds while only writes are fenced, or the client would keep finding this leader.
+  if (caller->avoids_fenced && now.fence() != kv::Fence::kNone) return StatusOf(ApiError::kFenced);
   const kv::AuthState& auth = now.auth();
   if (NeedsOwner(*caller)) {
     caller->issuer = FindOwner(*caller);

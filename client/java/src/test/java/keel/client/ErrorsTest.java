@@ -128,13 +128,6 @@ class ErrorsTest {
   }
 
   @Test
-  void aWriteFailsIfOnlyWritesAreFenced() throws Exception {
-    var put = keel.async().put("k", "v");
-    member.next("Put").fail(FENCED);
-    assertFails(KeelException.Fenced.class, put);
-  }
-
-  @Test
   void aClientLeavesAFencedEndpoint() throws Exception {
     try (var old = new FakeMember();
         KeelClient client =

@@ -37,9 +37,7 @@ final class Member {
   long busyUntilUs;
   // The error of the last request, or null if the member has answered it.
   Failure failure;
-  boolean isFenced;
-  // Its last refusal as part of a fenced cluster, and the time of that. A later answer leaves them,
-  // because a switchover begins with a fence for writes alone.
+  // Its last refusal as part of a fenced cluster, and the time of that. An answer resets them.
   Failure fence;
   long fencedUs;
 
@@ -58,7 +56,7 @@ final class Member {
   }
 
   boolean isUp(long nowUs) {
-    return !isSilent && !isFenced && downUntilUs <= nowUs;
+    return !isSilent && fence == null && downUntilUs <= nowUs;
   }
 
   boolean isUnreachable() {
@@ -87,7 +85,8 @@ final class Member {
     failure = null;
     failures = 0;
     downUntilUs = 0;
-    isFenced = false;
+    fence = null;
+    fencedUs = 0;
   }
 
   /** Records a failed request. A member that cannot be reached is avoided for a while. */
@@ -103,11 +102,8 @@ final class Member {
       hasAnswered = true;
       isLearner |= result.retry() == Retry.AT_VOTER;
       isVerified &= result.retry() != Retry.AT_OTHER_ADDRESS;
-      isFenced = result.retry() == Retry.AT_OTHER_CLUSTER;
-      if (isFenced) {
-        fence = result;
-        fencedUs = nowUs;
-      }
+      fence = result.retry() == Retry.AT_OTHER_CLUSTER ? result : null;
+      fencedUs = fence == null ? 0 : nowUs;
     } else if (downUntilUs <= nowUs) {
       // A broken connection fails many requests at once, which count as one failure.
       long waitUs = Math.min(DOWN_US_MAX, DOWN_US_MIN << Math.min(failures++, 6));

@@ -66,7 +66,7 @@ final class Members {
         .filter(Member::isCandidate)
         .min(
             Comparator.<Member, Boolean>comparing(other -> other.isLearner)
-                .thenComparingLong(other -> other.isFenced ? other.fencedUs : 0)
+                .thenComparingLong(other -> other.fencedUs)
                 .thenComparing(other -> other.isSilent)
                 .thenComparing(other -> other == failed)
                 .thenComparingLong(other -> Math.max(nowUs, other.downUntilUs)))
@@ -135,9 +135,9 @@ final class Members {
       return Errors.toException(refusal.details(), text);
     }
     // A fence or a certificate is to blame only if the client has found no member that could serve.
-    if (allCandidates(member -> member.isFenced || member.isUnreachable())) {
+    if (allCandidates(member -> member.fence != null || member.isUnreachable())) {
       for (Member member : all) {
-        if (member.isFenced && member.isCandidate()) {
+        if (member.fence != null && member.isCandidate()) {
           return Errors.toException(member.fence.details(), text);
         }
       }

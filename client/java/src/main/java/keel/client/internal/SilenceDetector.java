@@ -124,7 +124,7 @@ final class SilenceDetector {
   // All of them become suspects, because a partition may have taken several members.
   private void probeAllVoters(long nowUs) {
     for (Member member : members.all()) {
-      if (member.isCandidate() && !member.isLearner && !member.isSilent && !member.isFenced) {
+      if (member.isCandidate() && !member.isLearner && !member.isSilent && member.fence == null) {
         probe(member, nowUs);
         Probing probing = probingOf(member);
         if (probing.suspectedUs == 0) {

@@ -11,7 +11,7 @@ TOP_FOLDERS = {
     "api": "base",
     "raft": "base",
     "wal": "base",
-    "kv": "base api",
+    "kv": "base",
     "net": "base api",
     "client": "base api net",
     "server": "base api net raft wal kv",
@@ -92,6 +92,8 @@ def check_arrows(source):
             if target is not None and target != "tests":
                 yield Complaint(source.path, number, f"<{name}> is a file of this tree: include it in quotes")
             continue
+        if folder == "kv" and name.startswith("api/errors/"):
+            continue  # The store shares its errors with the API, but knows none of its messages.
         if target is None and not str(source.path).startswith(OWN_PROJECTS):
             yield Complaint(source.path, number,
                             f'"{name}" is not a path from the root of the tree: write "folder/file.h"')

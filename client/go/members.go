@@ -44,11 +44,9 @@ type member struct {
 	downUntil  time.Time
 	// connectFailure says why the last request could not be sent.
 	connectFailure error
-	// fence is the member's last refusal as fenced, from fencedAt. It outlasts a success, because
-	// the first step of a fence refuses only writes.
+	// fence is set if the last attempt has found the member's cluster fenced, at fencedAt.
 	fence        *ServerError
 	fencedAt     time.Time
-	isFenced     bool          // whether the last attempt has got that refusal
 	roundTrip    time.Duration // the shortest one so far
 	leaderlessAt time.Time     // the time of its last status, if it had no leader
 	// The first unanswered probe was sent at probedAt, and its delay counts from busyUntil.
@@ -66,7 +64,7 @@ func (m *member) close() {
 func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
 
 func (m *member) isUp() bool {
-	return !m.isSilent && !m.isFenced && (m.failures == 0 || time.Now().After(m.downUntil))
+	return !m.isSilent && m.fence == nil && (m.failures == 0 || time.Now().After(m.downUntil))
 }
 
 // noteData restarts the delay of the member's probe if data of this age may have been ahead of it.
@@ -156,7 +154,7 @@ func (p *pool) pickAny(failedAt *member) *member {
 	defer p.mu.Unlock()
 	// A silent member would hold the call, so even the one that has just failed is better.
 	rank := func(m *member) int {
-		return slices.Index([]bool{!m.isVerified, m.isFenced, m.isLearner, m.isSilent, m == failedAt, !m.isUp(), true}, true)
+		return slices.Index([]bool{!m.isVerified, m.fence != nil, m.isLearner, m.isSilent, m == failedAt, !m.isUp(), true}, true)
 	}
 	var best []*member
 	for _, m := range p.members {
@@ -166,7 +164,7 @@ func (p *pool) pickAny(failedAt *member) *member {
 			best = append(best, m)
 		}
 	}
-	if best[0].isFenced {
+	if best[0].fence != nil {
 		return slices.MinFunc(best, func(a, b *member) int { return a.fencedAt.Compare(b.fencedAt) })
 	}
 	p.turn++
@@ -194,7 +192,7 @@ func (p *pool) onEnd(a *attempt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := a.member
-	m.connectFailure, m.isFenced = nil, false
+	m.connectFailure, m.fence = nil, nil
 	if a.err == nil || a.refusal != nil {
 		p.hasWorked, m.failures = true, 0
 	}
@@ -210,7 +208,7 @@ func (p *pool) onEnd(a *attempt) {
 	case a.retry == retryAtOtherAddress:
 		m.isVerified = false
 	case a.retry == retryAtOtherCluster:
-		m.isFenced, m.fence, m.fencedAt = true, a.refusal, time.Now()
+		m.fence, m.fencedAt = a.refusal, time.Now()
 	}
 	if !a.blamesMember() {
 		return

@@ -27,8 +27,7 @@ class Member:
         self.cluster_id = 0
         self.is_learner = False
         self.is_silent = False
-        self.fenced_at = -math.inf  # when it has last refused as fenced
-        self.is_fenced = False  # whether no success has followed that
+        self.fenced_at = -math.inf  # when it has last refused as fenced, if no success has followed
         self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
         self.round_trip_s = 0.0
         self.failures = 0
@@ -42,12 +41,12 @@ class Member:
             self.busy_until = max(self.busy_until, now)
 
     def is_up(self, now: float) -> bool:
-        return not self.is_silent and not self.is_fenced and self.down_until <= now
+        return not self.is_silent and self.down_until <= now and self.fenced_at == -math.inf
 
     def note_answer(self) -> None:
         self.failures = 0
         self.down_until = 0.0
-        self.is_fenced = False
+        self.fenced_at = -math.inf
 
     def note_unreachable(self, now: float) -> None:
         # Many calls fail together when a connection breaks. They count once.
@@ -96,7 +95,7 @@ class Members:
             self.leader, self._leader_id = None, 0
 
     def note_fence(self, member: Member, refusal: Failure) -> None:
-        member.is_fenced, member.fenced_at, self._fence = True, time.monotonic(), refusal
+        member.fenced_at, self._fence = time.monotonic(), refusal
         self.forget_leader(member)
 
     def find_fence(self, since: float) -> Failure | None:
@@ -132,8 +131,7 @@ class Members:
         def rank(member: Member) -> tuple[float, ...]:
             # A fence can be undone, so the fenced members come last, and take turns.
             # A silent member would hold the call, so even the one that has just failed is better.
-            fenced_at = member.fenced_at if member.is_fenced else -math.inf
-            health = fenced_at, member.is_silent, member is avoid
+            health = member.fenced_at, member.is_silent, member is avoid
             return *health, max(now, member.down_until), not member.id, random.random()
 
         return min(self.voters() or self.all[:1], key=rank)

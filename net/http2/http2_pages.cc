@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/payload.h"
+#include "net/rpc/error_details.h"
 
 namespace keel::net {
 
@@ -29,7 +30,7 @@ void Http2Pages::OnData(StreamId stream, std::string_view bytes) {
   environment_.http2->Consume(stream, bytes.size());
   Request& request = requests_.at(stream.value());
   if (request.body.size() + bytes.size() > environment_.body_bytes_max.bytes()) {
-    return Respond({id_, stream}, {.status = 413, .body = "the body is too large\n"});
+    return Respond({id_, stream}, BodyTooLarge());
   }
   request.body.append(bytes);
   held_bytes_ += bytes.size();

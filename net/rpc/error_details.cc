@@ -3,7 +3,7 @@
 #include <optional>
 #include <utility>
 
-#include "api/errors/errors.h"
+#include "api/errors/list.h"
 #include "api/keel/errors.pb.h"
 #include "base/bytes.h"
 #include "base/text.h"
@@ -47,6 +47,22 @@ std::string EncodeDetailsTrailer(const Status& failure, std::string_view message
   detail->set_type_url(std::string("type.googleapis.com/").append(kDetailsType));
   detail->set_value(ToMessage(failure).SerializeAsString());
   return EncodeBase64(trailer.SerializeAsString());
+}
+
+std::string ToConnectJson(const Status& failure) {
+  const bool is_cancelled = failure.code() == Code::kCancelled;
+  std::string text = R"({"code":")" +
+                     (is_cancelled ? "canceled" : LowerCase(CodeName(failure.code()))) +
+                     R"(","message":)";
+  AppendJsonString(&text, failure.message(), JsonEscapes::kInvalidUtf8);
+  return text + R"(,"details":[{"type":")" + std::string(kDetailsType) + R"(","value":")" +
+         EncodeBase64(ToMessage(failure).SerializeAsString()) + R"("}]})";
+}
+
+HttpResponse BodyTooLarge() {
+  return {.status = 413,
+          .content_type = "application/json",
+          .body = ToConnectJson(StatusOf(ApiError::kRequestTooLarge))};
 }
 
 Status FromMessage(const Status& failure, const api::ErrorDetails& message) {

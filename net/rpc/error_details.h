@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/status.h"
+#include "net/rpc/http.h"
 #include "net/rpc/metadata.h"
 
 namespace keel::api {
@@ -27,6 +28,10 @@ inline constexpr std::string_view kDetailsType = "keel.api.ErrorDetails";
 [[nodiscard]] api::ErrorDetails ToMessage(const Status& failure);
 // Returns the value of kDetailsTrailer, which repeats the code and `message`.
 [[nodiscard]] std::string EncodeDetailsTrailer(const Status& failure, std::string_view message);
+// Returns the failure as an error of the Connect protocol.
+[[nodiscard]] std::string ToConnectJson(const Status& failure);
+// Refuses a request before its path is known, so the body is one that Connect's clients can read.
+[[nodiscard]] HttpResponse BodyTooLarge();
 
 // ---- for clients ----
 

@@ -1,6 +1,5 @@
 #include "net/services/connect_messages.h"
 
-#include "api/keel/errors.pb.h"
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "base/text.h"
@@ -22,16 +21,6 @@ std::string Wrap(char flags, std::string_view message) {
   for (int shift = 24; shift >= 0; shift -= 8)
     envelope += static_cast<char>(message.size() >> shift);
   return envelope.append(message);
-}
-
-std::string DescribeFailure(const Status& failure) {
-  const bool is_cancelled = failure.code() == Code::kCancelled;
-  std::string text = R"({"code":")" +
-                     (is_cancelled ? "canceled" : LowerCase(CodeName(failure.code()))) +
-                     R"(","message":)";
-  AppendJsonString(&text, failure.message(), JsonEscapes::kInvalidUtf8);
-  return text + R"(,"details":[{"type":")" + std::string(kDetailsType) + R"(","value":")" +
-         EncodeBase64(ToMessage(failure).SerializeAsString()) + R"("}]})";
 }
 
 }  // namespace
@@ -72,13 +61,13 @@ Result<uint64_t> ReadConnectTimeoutUs(const Metadata& headers) {
 HttpResponse ConnectError(const Status& failure) {
   return {.status = failure.code() == Code::kCancelled ? 499 : HttpStatusOf(failure.code()),
           .content_type = kJsonType,
-          .body = DescribeFailure(failure)};
+          .body = ToConnectJson(failure)};
 }
 
 std::string ConnectEnvelope(std::string_view message) { return Wrap(0, message); }
 
 std::string ConnectEnd(const Status& status) {
-  return Wrap(kEndOfStream, status.ok() ? "{}" : R"({"error":)" + DescribeFailure(status) + "}");
+  return Wrap(kEndOfStream, status.ok() ? "{}" : R"({"error":)" + ToConnectJson(status) + "}");
 }
 
 }  // namespace keel::net

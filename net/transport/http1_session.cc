@@ -11,6 +11,7 @@
 #include "base/numbers.h"
 #include "base/text.h"
 #include "net/close_reasons.h"
+#include "net/rpc/error_details.h"
 
 namespace keel::net {
 
@@ -211,7 +212,9 @@ void Http1Session::Refuse(int status) {
   input_.clear();
   close_reason_ = CloseReasonOf(status);
   const auto reason = http::obsolete_reason(static_cast<http::status>(status));
-  Format({.status = status, .body = std::string(View(reason)) + "\n"}, true);
+  Format(status == 413 ? BodyTooLarge()
+                       : HttpResponse{.status = status, .body = std::string(View(reason)) + "\n"},
+         true);
   state_ = State::kClosing;
 }
 

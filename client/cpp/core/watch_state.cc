@@ -101,7 +101,6 @@ void Watcher::State::Open() {
       core_->OpenStream("/etcdserverpb.Watch/Watch", route_, failed_at_, {{"hasleader", "true"}},
                         std::make_unique<Observer>(shared_from_this(), generation_));
   if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
-  is_last_resort_ = stream_.endpoint->fenced_at_us != 0;
   if (route_.kind != Route::Kind::kEndpoint) {
     core_->silence_detector().AddWatch(stream_.endpoint, this, setbacks_.moves,
                                        [weak = weak_from_this()] {
@@ -178,7 +177,7 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
 void Watcher::State::OnRefusal(const Status& status) {
   const bool has_no_other_cluster =
       route_.kind == Route::Kind::kEndpoint ||
-      (is_last_resort_ && core_->pool().AreSeedsFencedSince(begun_us_));
+      (stream_.is_last_resort && core_->pool().AreSeedsFencedSince(begun_us_));
   const bool is_final = AdvisesRetry(status, ErrorRetry::kNever) ||
                         (IsTokenRefusal(status) && !core_->login().IsRefusal(status)) ||
                         (AdvisesRetry(status, ErrorRetry::kAtOtherCluster) && has_no_other_cluster);

@@ -97,8 +97,6 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
     uint32_t moves = 0;     // how often the watch has left a silent member
   };
   Setbacks setbacks_;
-  // The stream's member was known to be fenced, so it serves the watch if it still can.
-  bool is_last_resort_ = false;
   EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;

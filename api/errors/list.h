@@ -90,14 +90,37 @@ namespace keel {
   X(kBadRequest, kInvalidArgument, kInvalidArgument, kFinal, "malformed request")
 
 // X(name, code, kind, handling, message): errors whose message has no prefix.
-#define KEEL_API_BARE_ERROR_LIST(X)                                                             \
-  X(kLeaderKeyMissing, kUnknown, kInvalidArgument, kFinal, "\"leader\" field must be provided") \
-  X(kElectionNoLeader, kUnknown, kNotFound, kFinal, "election: no leader")                      \
-  X(kElectionNotLeader, kUnknown, kOther, kFinal, "election: not leader")                       \
-  X(kElectionSessionExpired, kUnknown, kLeaseNotFound, kFinal, "election: session is expired")  \
-  X(kLockSessionExpired, kUnknown, kLeaseNotFound, kFinal, "mutex: session is expired")         \
-  X(kMessageTooLarge, kResourceExhausted, kInvalidArgument, kFinal,                             \
-    "received message larger than max")
+#define KEEL_API_BARE_ERROR_LIST(X)                                                              \
+  X(kLeaderKeyMissing, kUnknown, kInvalidArgument, kFinal, "\"leader\" field must be provided")  \
+  X(kElectionNoLeader, kUnknown, kNotFound, kFinal, "election: no leader")                       \
+  X(kElectionNotLeader, kUnknown, kOther, kFinal, "election: not leader")                        \
+  X(kElectionSessionExpired, kUnknown, kLeaseNotFound, kFinal, "election: session is expired")   \
+  X(kLockSessionExpired, kUnknown, kLeaseNotFound, kFinal, "mutex: session is expired")          \
+  X(kMessageTooLarge, kResourceExhausted, kInvalidArgument, kFinal,                              \
+    "received message larger than max")                                                          \
+  X(kForeignOrigin, kPermissionDenied, kDenied, kFinal,                                          \
+    "web pages of this origin may not use the API: add it to --cors")                            \
+  X(kConsoleLinkUsed, kUnauthenticated, kDenied, kFinal,                                         \
+    "the link of keelctl console works once: start the command again")                           \
+  X(kEmptyConfig, kInvalidArgument, kInvalidArgument, kFinal, "a config needs at least one key") \
+  X(kConfigChanged, kAborted, kConflict, kFinal,                                                 \
+    "another client has changed the keys meanwhile, so nothing was written: look at them again") \
+  X(kReleaseDamaged, kFailedPrecondition, kOther, kFinal,                                        \
+    "the keys of the release were changed by hand, so the instances ignore it: abort it, and "   \
+    "start again")                                                                               \
+  X(kReleaseOutdated, kFailedPrecondition, kOther, kFinal,                                       \
+    "the promoted keys were changed after the release had started")                              \
+  X(kReleaseNotWider, kFailedPrecondition, kOther, kFinal,                                       \
+    "the candidate already goes to these instances: to give it to fewer, abort the release and " \
+    "start again")                                                                               \
+  X(kReleaseNotAdopted, kFailedPrecondition, kOther, kFinal,                                     \
+    "not all chosen instances are known to run the candidate")                                   \
+  /* The server puts the prefix or the key in front of these three. */                           \
+  X(kNoRelease, kFailedPrecondition, kOther, kFinal, "has no release in progress")               \
+  X(kReleaseExists, kFailedPrecondition, kOther, kFinal,                                         \
+    "has a release already: promote or abort it first")                                          \
+  X(kTemporaryConfigKey, kFailedPrecondition, kOther, kFinal,                                    \
+    "has a lease or a TTL, which a release cannot keep: move such keys out of the config")
 
 // The errors of the store have the same numbers as in kv::KvError.
 enum class ApiError : uint16_t {

@@ -43,7 +43,7 @@ Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   const std::optional<std::string_view> origin = headers.Find("origin");
   if (!origin.has_value() || !access.OriginFor(*origin).empty()) return {};
   if (access.IsFromConsole(headers)) return {};
-  return PermissionDenied("web pages of this origin may not use the API: add it to --cors");
+  return StatusOf(ApiError::kForeignOrigin);
 }
 
 }  // namespace
@@ -450,7 +450,8 @@ void HttpGateway::AddTo(HttpTable* pages, Form form) {
                                                                   const HttpRequest& request) {
       const Status allowed = CheckOrigin(pages->access(), request.headers);
       if (!allowed.ok())
-        return call.Respond(route.is_connect ? ConnectError(allowed) : ErrorResponse(allowed));
+        return call.Respond(route.is_connect ? ConnectError(allowed)
+                                             : ErrorResponse(allowed, /*has_details=*/true));
       if (route.is_connect && request.headers.Find("content-type") != route.content_type) {
         return call.Respond(
             {.status = 415, .body = "want the content type " + std::string(route.content_type)});

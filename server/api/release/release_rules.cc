@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/errors/list.h"
 #include "base/bytes.h"
 #include "server/api/release/step_txn.h"
 #include "server/api/request/caller.h"
@@ -12,6 +13,11 @@ namespace keel::server_api {
 namespace {
 
 using Need = ConfigReader::Need;
+
+Status RefuseFor(std::string_view key, ApiError error) {
+  const Status refusal = StatusOf(error);
+  return refusal.WithMessage(QuoteValue(key) + " " + std::string(refusal.message()));
+}
 using StepRequest = api::ReleaseStepRequest;
 using Target = releases::Release::Target;
 using releases::ConfigValues;
@@ -51,7 +57,7 @@ Result<ConfigValues> MergeValues(const ConfigState& state, const StepRequest& re
       return InvalidArgument("each value of a config needs a name of its own");
   }
   if (!request.prune()) values.insert(state.promoted.values.begin(), state.promoted.values.end());
-  if (values.empty()) return InvalidArgument("a config needs at least one key");
+  if (values.empty()) return StatusOf(ApiError::kEmptyConfig);
   return values;
 }
 
@@ -93,25 +99,23 @@ Status CheckSeen(const StepRequest& request, Revision written) {
 
 Status CheckHasRelease(const ConfigState& state) {
   if (state.release_key.has_value()) return {};
-  return FailedPrecondition(QuoteValue(state.prefix) + " has no release in progress");
+  return RefuseFor(state.prefix, ApiError::kNoRelease);
 }
 
 Status CheckRelease(const ConfigState& state) {
   KEEL_RETURN_IF_ERROR(CheckHasRelease(state));
   if (!state.release.has_value() || state.candidate.version != state.release->version) {
-    return FailedPrecondition(
-        "the keys of the release were changed by hand, so the instances ignore it: abort it, and "
-        "start again");
+    return StatusOf(ApiError::kReleaseDamaged);
   }
   if (state.promoted.version == state.release->base &&
       state.promoted.newest_put <= state.release->base_revision) {
     return {};
   }
-  return FailedPrecondition(
-      "the promoted keys were changed after the release had started at revision " +
-      std::to_string(state.release_key->create.value()) +
-      ", and the candidate lacks that change: see their history, abort the release, and start "
-      "again");
+  return StatusOf(
+      ApiError::kReleaseOutdated,
+      " at revision " + std::to_string(state.release_key->create.value()) +
+          ", and the candidate lacks that change: see their history, abort the release, and start "
+          "again");
 }
 
 // Returns an error unless the release may be widened or promoted.
@@ -121,8 +125,7 @@ Status CheckAccepted(const ConfigState& state, const StepRequest& request) {
   KEEL_RETURN_IF_ERROR(CheckRelease(state));
   for (const api::ReleaseObjection& objection : state.adoption->objections()) {
     if (std::ranges::count(request.overruled(), objection.kind()) != 0) continue;
-    return FailedPrecondition("not all chosen instances are known to run the candidate: " +
-                              objection.text());
+    return StatusOf(ApiError::kReleaseNotAdopted, ": " + objection.text());
   }
   return {};
 }
@@ -164,13 +167,10 @@ class StepPlanner {
 
   Status Start() {
     if (!state_.overlapping_release.empty()) {
-      return FailedPrecondition(QuoteValue(state_.overlapping_release) +
-                                " has a release already: promote or abort it first");
+      return RefuseFor(state_.overlapping_release, ApiError::kReleaseExists);
     }
     if (!state_.promoted.temporary_key.empty()) {
-      return FailedPrecondition(
-          QuoteValue(state_.promoted.temporary_key) +
-          " has a lease or a TTL, which a release cannot keep: move such keys out of the config");
+      return RefuseFor(state_.promoted.temporary_key, ApiError::kTemporaryConfigKey);
     }
     KEEL_ASSIGN_OR_RETURN(const ConfigValues values, MergeValues(state_, request_));
     api::ReleaseStepResponse& response = plan_.response;
@@ -233,9 +233,7 @@ class StepPlanner {
     KEEL_ASSIGN_OR_RETURN(const Target target, ReadTarget(request_.target()));
     const auto is_wider = [&](const Target& old) { return Includes(old, target) && old != target; };
     if (std::ranges::any_of(release.targets, is_wider)) {
-      return FailedPrecondition(
-          "the candidate already goes to these instances: to give it to fewer, abort the release "
-          "and start again");
+      return StatusOf(ApiError::kReleaseNotWider);
     }
     if (state_.chosen_with_target == 0 && request_.needs_instance()) {
       return FailedPrecondition(
@@ -263,10 +261,7 @@ class StepPlanner {
 
 }  // namespace
 
-Status ChangedMeanwhile() {
-  return Aborted(
-      "another client has changed the keys meanwhile, so nothing was written: look at them again");
-}
+Status ChangedMeanwhile() { return StatusOf(ApiError::kConfigChanged); }
 
 Result<ConfigReader::Options> PlanRead(const api::DescribeReleaseRequest& request) {
   KEEL_RETURN_IF_ERROR(releases::CheckReleasePrefix(request.prefix()));
@@ -317,7 +312,9 @@ api::DescribeReleaseResponse DescribeRelease(const ConfigState& state) {
   release->set_note(record.note);
   release->set_releaser(record.releaser);
   *release->mutable_changes() = DiffConfigs(state.promoted.values, state.candidate.values);
-  release->set_problem(std::string(CheckRelease(state).message()));
+  const Status problem = CheckRelease(state);
+  release->set_problem(std::string(problem.message()));
+  release->set_problem_reason(DetailsOf(problem).reason);
   if (state.adoption.has_value()) *release->mutable_adoption() = *state.adoption;
   release->set_start_revision(static_cast<int64_t>(state.release_key->create.value()));
   return response;

@@ -6,6 +6,7 @@ import { profile } from './profile.js';
 import { encodeUtf8, fromBase64, number, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
+const HEADERS = { 'keel-console': '1', 'grpc-metadata-keel-details': 'true' };
 const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll finds a frozen member; others outlast the server's timeouts
 // All other paths may write.
 const READS = /^console\/|\b(authenticate|changes|describe|get|kept|leases|list|range|snapshot|timetolive|watch)$/;
@@ -19,66 +20,76 @@ export const session = {
 
 const UNKNOWN_OUTCOME = t('The request got no reply. It may still take effect, so check before you repeat it.');
 const NOTE_TOO_LONG = t('A note has at most 1,024 bytes. Shorten it.');
+const NO_ANSWER = t('The member does not answer.');
+// api/errors/list.h defines the reasons.
 const EXPLANATIONS = [
-  ['permission denied', t('Your roles do not allow this. Ask an administrator for the permission.')],
-  ['authentication failed', t('The name or the password is wrong.')],
-  ['too many wrong passwords', t('Too many wrong passwords. Try again in a second.')],
-  ['no leader', t('This member has no leader. Check the other members and the network.')],
-  ['timed out', UNKNOWN_OUTCOME],
-  ['database space exceeded', t('The cluster is out of space. See the alarms.')],
-  ['request is too large', t('The request is larger than --max-request-bytes allows.')],
-  ['too many operations', t('The changes do not fit into one transaction. See --max-txn-ops.')],
-  ['unhealthy cluster', t('Too few members would be up after this change. Start the members that are down.')],
-  ['member URLs are invalid', t('The URL must look like https://10.0.0.4:2380.')],
-  ['URLs already exists', t('A member already has this URL.')],
-  ['already exists', t('This name already exists.')],
-  ['in sync with leader', t('The learner has not caught up yet. Start it, or wait.')],
-  ['root user does not', t('First add the user root, and give it the role root.')],
-  ['for learner', t('This member is a learner. Open the console of a voter.')],
-  ['console works once', t('This link works only once. Stop keelctl console, and start it again.')],
-  ['user name is empty', t('The cluster requires a login. Start keelctl console again with --user or --cert.')],
-  ['of this origin', t('Open the console by IP address or with TLS, or add this host name to --host-whitelist.')],
-  ['a note must be', NOTE_TOO_LONG],
-  ['changed the keys meanwhile', t('Somebody has changed these keys meanwhile. Close this dialog and look again.')],
-  ['has no release', t('The release has ended.')],
-  ['release were changed by hand', t('The release is damaged, so instances ignore it. Abort it.')],
-  ['after the release had started', t('The promoted keys have changed since the release began. Abort it, and start again.')],
-  ['has a release already', t('A release of this prefix, or of one around or within it, is in progress. End it first.')],
-  ['a release cannot keep', t('Keys under this prefix have a lease or TTL, so it cannot be released.')],
-  ['config needs at least one key', t('A config needs at least one key.')],
-  ['already goes to these instances', t('These instances already get the candidate.')],
-  ['known to run the candidate', t('Not all chosen instances are known to run the candidate. Wait, abort, or go on anyway.')],
+  [['PermissionDenied'], t('Your roles do not allow this. Ask an administrator for the permission.')],
+  [['AuthFailed'], t('The name or the password is wrong.')],
+  [['TooManyLogins'], t('Too many wrong passwords. Try again in a second.')],
+  [['NoLeader'], t('This member has no leader. Check the other members and the network.')],
+  [['Timeout'], NO_ANSWER],
+  [['NoSpace', 'ShortOfSpace'], t('The cluster is out of space. See the alarms.')],
+  [['RequestTooLarge', 'MessageTooLarge'], t('The request is larger than --max-request-bytes allows.')],
+  [['TooManyOps', 'TooManySteps'], t('The changes do not fit into one transaction. See --max-txn-ops.')],
+  [['Unhealthy'], t('Too few members would be up after this change. Start the members that are down.')],
+  [['MemberBadUrls'], t('The URL must look like https://10.0.0.4:2380.')],
+  [['PeerUrlExists'], t('A member already has this URL.')],
+  [['UserExists', 'RoleExists', 'KeyExists'], t('This name already exists.')],
+  [['LearnerNotReady'], t('The learner has not caught up yet. Start it, or wait.')],
+  [['RootUserNotExist', 'RootRoleNotExist'], t('First add the user root, and give it the role root.')],
+  [['NotSupportedForLearner'], t('This member is a learner. Open the console of a voter.')],
+  [['ConsoleLinkUsed'], t('This link works only once. Stop keelctl console, and start it again.')],
+  [['UserEmpty'], t('The cluster requires a login. Start keelctl console again with --user or --cert.')],
+  [['ForeignOrigin'], t('Open the console by IP address or with TLS, or add this host name to --host-whitelist.')],
+  [['BadNote'], NOTE_TOO_LONG],
+  [['ConfigChanged'], t('Somebody has changed these keys meanwhile. Close this dialog and look again.')],
+  [['NoRelease'], t('The release has ended.')],
+  [['ReleaseDamaged'], t('The release is damaged, so instances ignore it. Abort it.')],
+  [['ReleaseOutdated'], t('The promoted keys have changed since the release began. Abort it, and start again.')],
+  [['ReleaseExists'], t('A release of this prefix, or of one around or within it, is in progress. End it first.')],
+  [['TemporaryConfigKey'], t('Keys under this prefix have a lease or TTL, so it cannot be released.')],
+  [['EmptyConfig'], t('A config needs at least one key.')],
+  [['ReleaseNotWider'], t('These instances already get the candidate.')],
+  [['ReleaseNotAdopted'], t('Not all chosen instances are known to run the candidate. Wait, abort, or go on anyway.')],
 ];
 
-// Returns a message of the server in the page's words and language.
-export const explain = (message) => EXPLANATIONS.find(([words]) => message.includes(words))?.[1] ?? message.replace('etcdserver: ', '');
+// Returns a message of the server in the page's words and language. The second argument is a
+// keel.api.ErrorDetails.
+export const explain = (message, { reason, explanation } = {}) =>
+  EXPLANATIONS.find(([reasons]) => reasons.includes(reason))?.[1] ?? [message.replace('etcdserver: ', ''), explanation].filter(Boolean).join(': ');
 
-const toError = ({ message = '', code }) => Object.assign(new Error(explain(message)), { code });
+// A failure without details, such as a proxy's, never proves that a write had no effect.
+function describeFailure(path, { message = '', details: [details = {}] = [] }) {
+  const words = explain(message, details);
+  if (READS.test(path)) return details.kind === 'OUTCOME_UNKNOWN' ? NO_ANSWER : words;
+  if (['NOT_BY_THIS_ATTEMPT', 'NONE'].includes(details.effect)) return words;
+  return ['OUTCOME_UNKNOWN', 'UNAVAILABLE'].includes(details.kind) ? UNKNOWN_OUTCOME : `${UNKNOWN_OUTCOME} (${words})`;
+}
+
+const toError = (path, failure) => Object.assign(new Error(describeFailure(path, failure)), { code: failure.code });
 
 const noReply = (path, signal) => (error) => {
-  throw signal?.aborted ? error : new Error(READS.test(path) ? t('The member does not answer.') : UNKNOWN_OUTCOME);
+  throw signal?.aborted ? error : new Error(READS.test(path) ? NO_ANSWER : UNKNOWN_OUTCOME);
 };
 
-// Other errors may quote these words from a key.
-const needsLogin = ({ message = '' }) => /^[^"]*(invalid auth token|user name is empty|auth store is old)/.test(message);
+const needsLogin = (failure) => failure.details?.[0]?.retry === 'AFTER_LOGIN';
 
 // Returns the successful response. A request that was refused for lack of a login had no effect,
 // so it is sent again after the login.
 async function post(path, requests, signal, note) {
   for (;;) {
     const token = path === 'auth/authenticate' ? '' : session.token;
-    const headers = { 'keel-console': '1', ...(token && { authorization: token }), ...(note && { 'keel-note': note }) };
+    const headers = { ...HEADERS, ...(token && { authorization: token }), ...(note && { 'keel-note': note }) };
     const body = requests.map((request) => JSON.stringify(request)).join('');
     const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUTS_MS[path] ?? TIMEOUTS_MS.other) };
     const response = await fetch(new URL(path, GATEWAY), request).catch(noReply(path, signal));
     if (response.ok) return response;
-    if (response.status === 413) throw toError({ message: 'request is too large' });
+    if (response.status === 413) throw new Error(explain('', { reason: 'RequestTooLarge' }));
     if (response.status === 404 && !response.headers.get('content-type')?.includes('json')) {
       throw new Error(t('This member does not support this yet. Upgrade it.'));
     }
     const failure = await response.json().catch(() => ({ message: `HTTP ${response.status}` }));
-    if (failure.message?.startsWith('outcome unknown')) noReply(path)(); // keelctl has lost its member
-    if (profile || !needsLogin(failure)) throw toError(failure);
+    if (profile || !needsLogin(failure)) throw toError(path, failure);
     if (token === session.token) await session.askForLogin();
   }
 }
@@ -96,7 +107,7 @@ export async function* stream(path, requests, signal) {
     rest = lines.pop();
     for (const line of lines) {
       const { result, error } = JSON.parse(line);
-      if (error) throw toError(error);
+      if (error) throw toError(path, error);
       yield result;
     }
   }

@@ -1,5 +1,5 @@
 // Shows the changes of a prefix as they happen. After a break it continues where it stopped.
-import { encodeRange, stream } from './api.js';
+import { encodeRange, explain, stream } from './api.js';
 import { loadPermissions, readableRanges } from './cluster.js';
 import { kindOf } from './history.js';
 import { isHidden } from './records.js';
@@ -32,7 +32,8 @@ async function follow(feed, ranges, signal) {
       for await (const message of stream('watch', requests, signal)) {
         const at = number(message.watch_id) - 1;
         if (message.canceled) {
-          const problem = message.compact_revision ? t('The changes that were missed are compacted.') : message.cancel_reason;
+          const problem = message.compact_revision ? t('The changes that were missed are compacted.')
+            : explain(message.cancel_reason ?? '', message.cancel_details);
           return Object.assign(feed, { state: 'ended', problem });
         }
         if (message.created) nextRevisions[at] ||= number(message.header.revision) + 1;

@@ -66,6 +66,20 @@ const withoutLogin = {
     }
   },
 
+  async 'the refusal of a proxy does not prove that a write had no effect'() {
+    await other.put('proxied/key', 'old');
+    const page = await open('keys?folder=proxied/&key=proxied/key');
+    await page.click('Edit');
+    await page.edit('new');
+    await page.route('**/keel/txn', async (route) => {
+      await route.fetch();
+      await route.fulfill({ status: 403, json: { code: 7, message: 'etcdserver: permission denied' } });
+    });
+    await page.click('Save', page.dialog);
+    await page.see('may still take effect', page.dialog);
+    assert.equal(await other.get('proxied/key'), 'new');
+  },
+
   async 'binary keys, large values and leases survive an edit'() {
     const key = Buffer.from('bin/\xff\x00\\\xe2\x80\xae\xe9\x94\xae', 'latin1');
     const { ID } = await other.call('lease/grant', { TTL: 3600, ID: '-5' });

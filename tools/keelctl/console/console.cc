@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/list.h"
 #include "api/keel/console.pb.h"
 #include "base/process/spawn.h"
 #include "base/process/temp_directory.h"
@@ -47,11 +48,6 @@ if (secret) {
 export const profile = JSON.parse(localStorage.getItem('keel-profile') ?? '{}');
 )";
 
-Status RefuseBrowser() {
-  return {Code::kUnauthenticated,
-          "the link of keelctl console works once: start the command again"};
-}
-
 // Belongs to the client's I/O thread.
 class LocalConsole {
  public:
@@ -85,7 +81,7 @@ class LocalConsole {
  private:
   void ExchangeSecret(net::HttpCall call, const net::HttpRequest& request) {
     if (!auth::SameSecret(request.body, secret_) || std::exchange(is_secret_used_, true)) {
-      return call.Respond(net::ErrorResponse(RefuseBrowser()));
+      return call.Respond(net::ErrorResponse(StatusOf(ApiError::kConsoleLinkUsed)));
     }
     call.Respond({.content_type = net::kJsonType,
                   .body = JsonObject().Text("user", user_).Text("token", token_).End()});
@@ -94,7 +90,7 @@ class LocalConsole {
   void CheckToken(const net::CallContext& context, bool /*is_tiny*/,
                   OnceCallback<Status> done) const {
     const std::string_view given = context.metadata.Find("authorization").value_or("");
-    done(auth::SameSecret(given, token_) ? Status() : RefuseBrowser());
+    done(auth::SameSecret(given, token_) ? Status() : StatusOf(ApiError::kConsoleLinkUsed));
   }
 
   net::EventLoop* const loop_;

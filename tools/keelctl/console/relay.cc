@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/outcome.h"
 #include "tools/keelctl/calls/methods.h"
 
 namespace keel::ctl {
@@ -33,12 +34,11 @@ keel::CallSpec MakeRelayedCall(std::string_view path) {
           .length = keel::Length::kLong};
 }
 
-// The pages recognise the errors of a member by their words, so libkeel's prefix is removed.
+// The relay never repeats a call, so a member's error is as much in doubt as the unknown outcome
+// that libkeel has made of it, and it tells the pages more.
 Status RestoreMemberError(const Status& status) {
-  if (!keel::IsOutcomeUnknown(status)) return status;
-  const std::string_view words = status.message();
-  const Status inner(status.code(), std::string(words.substr(words.find(": ") + 2)));
-  return keel::IsReplyOfMember(inner) ? inner : status;
+  const Status cause = DetailsOf(status).cause;
+  return !cause.ok() && keel::IsReplyOfMember(cause) ? cause : status;
 }
 
 // One streaming call. All its requests come in one HTTP body, whose size limits them.
@@ -86,8 +86,9 @@ class RelayedStream final : public net::CallHandler {
     void OnWritable() override {
       if (!alive_.expired()) owner_->SendRequests();
     }
-    void OnDone(const Status& status, const net::Metadata& trailers) override {
+    void OnDone(const Status& end, const net::Metadata& trailers) override {
       if (alive_.expired()) return;
+      const Status status = keel::RecognizeEtcdError(end);
       owner_->client_->OnStreamEnd(owner_->stream_.endpoint, status,
                                    trailers.Find(net::kNeverSent).has_value());
       owner_->end_ = status;

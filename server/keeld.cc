@@ -130,7 +130,7 @@ std::optional<int> RunMember(const Config& config, const ConfigReader& read_conf
   } else if (ending.code() == Code::kCancelled) {
     ending = Status();
   }
-  const bool restarts = ending == node::StoreWasDropped();
+  const bool restarts = node::WasStoreDropped(ending);
   if (restarts) KEEL_LOG(kWarning, "store_dropped").Text("reason", ending.message());
   KEEL_LOG(kInfo, "stopping").Word("name", config.name);
   const Status stopped = member.Stop();

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <span>
 
+#include "api/errors/errors.h"
 #include "base/check.h"
 
 namespace keel::kv {
@@ -70,6 +71,7 @@ Status ReadWholeSSTable(FileSystem* files, const std::string& path, uint64_t siz
                   status.ToString());
 }
 
+constexpr std::string_view kStoreDamaged = "StoreDamaged";
 constexpr std::string_view kStoreDamageAdvice =
     "; this member's store is damaged. If they are healthy, its peers send it a new copy. If it is "
     "the only member, delete nothing, and save a snapshot before you restart it "
@@ -82,12 +84,12 @@ bool MeansDamage(const Status& failure) {
 }  // namespace
 
 Status StoreDamage(const std::string& description) {
-  const Status plain = DataLoss(description);
-  return IsStoreDamage(plain) ? plain : DataLoss(description + std::string(kStoreDamageAdvice));
+  return WithKind(DataLoss(description + std::string(kStoreDamageAdvice)), ErrorKind::kOther,
+                  kStoreDamaged);
 }
 
 bool IsStoreDamage(const Status& failure) {
-  return failure.code() == Code::kDataLoss && failure.message().ends_with(kStoreDamageAdvice);
+  return failure.details() != nullptr && failure.details()->reason == kStoreDamaged;
 }
 
 void SSTableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
@@ -185,11 +187,15 @@ Status SSTableFiles::Verify(const SSTable& sstable) {
       options_.files, options_.directory + "/" + SSTableName(sstable.number), sstable.size_bytes);
   if (!MeansDamage(read)) return read;
   if (FindFrom(sstable.number).value_or(SSTable()).number != sstable.number) return {};
-  return NoteDamage(std::string(read.message()));
+  return NoteDamage(read);
 }
 
 Status SSTableFiles::NoteDamage(const std::string& description) {
-  Status damage = StoreDamage(description);
+  return NoteDamage(StoreDamage(description));
+}
+
+Status SSTableFiles::NoteDamage(const Status& failure) {
+  Status damage = IsStoreDamage(failure) ? failure : StoreDamage(std::string(failure.message()));
   const MutexLock lock(&mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;

@@ -76,6 +76,7 @@ class SSTableFiles {
   // Records that the store is damaged, and returns StoreDamage(description). Peers have other
   // SSTables, so none can send a copy of one.
   Status NoteDamage(const std::string& description);
+  Status NoteDamage(const Status& failure);
   // Returns the first result of NoteDamage, or OK.
   [[nodiscard]] Status damage() const;
 

@@ -37,8 +37,11 @@ Result<SnapshotFindings> CheckSnapshot(SnapshotFileReader* source, const ChunkVi
   SnapshotCheck check(source->summary().compacted);
   while (true) {
     KEEL_ASSIGN_OR_RETURN(const std::string chunk, source->Next());
-    if (chunk.empty()) return check.Finish();
-    KEEL_RETURN_IF_ERROR(check.Add(chunk));
+    if (chunk.empty()) {
+      const Result<SnapshotFindings> found = check.Finish();
+      return found.ok() ? found : source->Damaged(found.status());
+    }
+    KEEL_RETURN_IF_ERROR(source->Damaged(check.Add(chunk)));
     if (visit) KEEL_RETURN_IF_ERROR(visit(chunk));
   }
 }

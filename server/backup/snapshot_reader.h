@@ -69,6 +69,8 @@ class SnapshotFileReader {
   [[nodiscard]] uint64_t offset() const { return offset_; }
 
   [[nodiscard]] const FileHeader& header() const { return header_; }
+  // Adds the file, the offset and advice to a DATA_LOSS. Any other status stays as it is.
+  [[nodiscard]] Status Damaged(const Status& why) const;
 
  private:
   SnapshotFileReader(std::string path, std::unique_ptr<ReadableFile> file)
@@ -78,7 +80,6 @@ class SnapshotFileReader {
   [[nodiscard]] Result<std::string> Read(uint64_t offset, size_t size) const;
   Status ReadBlock();
   Status CheckTotals();
-  [[nodiscard]] Status Damaged(const Status& why) const;
 
   const std::string path_;
   std::unique_ptr<ReadableFile> file_;

@@ -66,7 +66,7 @@ class ArchiveCheck {
       // A restore stops at the folder of another cluster that it cannot read.
       const Code code = heads.status().code();
       return (code == Code::kDataLoss || code == Code::kFailedPrecondition) &&
-             !heads.status().message().starts_with(folder_->address());
+             ListHeads(folder_, request_.key).ok();
     }
     return std::ranges::any_of(CurrentHeads(*heads), [this](const Head& head) {
       return head.catalogue().cluster_id != catalogue_.cluster_id &&

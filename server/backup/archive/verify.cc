@@ -15,9 +15,7 @@ Status VerifyBase(const Archive& archive, const Base& base, const OnBytes& on_by
   KEEL_ASSIGN_OR_RETURN(const auto file, OpenBase(archive, base));
   const auto found =
       CheckSnapshot(file.get(), [&](const std::string&) { return on_bytes(file->offset()); });
-  if (found.ok()) return CheckBaseState(base, found->state);
-  const bool is_named = found.status().message().find(base.id().Path()) != std::string_view::npos;
-  return is_named ? found.status() : found.status().WithContext(base.id().Path());
+  return found.ok() ? CheckBaseState(base, found->state) : found.status();
 }
 
 Status VerifyRun(const Archive& archive, const Run& run, const OnBytes& on_bytes) {

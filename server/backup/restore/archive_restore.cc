@@ -194,9 +194,7 @@ Result<RestoredPoint> RebuildState(const RestorePlan& plan, const RestoreOptions
     }
     RemoveTree(options.files, root);
     if (unpacked.code() != Code::kDataLoss) return point;
-    const std::string path = base->id().Path();
-    const bool is_named = unpacked.message().find(path) != std::string_view::npos;
-    damaged_bases.emplace_back((is_named ? unpacked : unpacked.WithContext(path)).message());
+    damaged_bases.emplace_back(unpacked.message());
   }
   return DataLoss(damaged_bases.front());
 }

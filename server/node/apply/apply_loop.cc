@@ -154,10 +154,9 @@ void ApplyLoop::RetryLater(const Status& damage) {
   // The message names the value. If it is another one, the last repair has succeeded.
   if (std::exchange(damage_, damage) != damage) retries_ = 0;
   if (++retries_ > kRepairRetriesMax) {
-    const std::string_view message = damage.message();
     return OnFailure(machine_->store().engine().sstables()->NoteDamage(
-        std::string(message.substr(0, message.rfind(';'))) +
-        ", and no peer has sent a copy of it. If no member has one, start with --void-entry=" +
+        "no peer has sent a copy of a damaged value [" + std::string(damage.message()) +
+        "]. If no member has one, start with --void-entry=" +
         std::to_string(queue_.front().index.value()) + ":" +
         std::to_string(queue_.front().term.value()) +
         ", which refuses the write that needs the value"));

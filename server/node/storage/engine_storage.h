@@ -9,6 +9,7 @@
 
 #include <memory>
 
+#include "api/errors/errors.h"
 #include "base/result.h"
 #include "base/status.h"
 #include "kv/engine/engine.h"
@@ -17,7 +18,11 @@ namespace keel::node {
 
 // A node ends with this after it has made an empty state the active one. Open it again.
 [[nodiscard]] inline Status StoreWasDropped() {
-  return Status(Code::kAborted, "the store was dropped to make room for a snapshot");
+  return WithKind(Aborted("the store was dropped to make room for a snapshot"), ErrorKind::kOther,
+                  "StoreDropped");
+}
+[[nodiscard]] inline bool WasStoreDropped(const Status& ending) {
+  return DetailsOf(ending).reason == DetailsOf(StoreWasDropped()).reason;
 }
 
 class EngineStorage {

@@ -34,7 +34,7 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenActive() {
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenStandIn(const Status& damage) {
   KEEL_RETURN_IF_ERROR(directory_.Remove(directory_.stand_in()));
   KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, OpenAt(directory_.stand_in()));
-  (void)engine->sstables()->NoteDamage(std::string(damage.message()));
+  (void)engine->sstables()->NoteDamage(damage);
   return engine;
 }
 

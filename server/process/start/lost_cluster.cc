@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/errors.h"
 #include "base/text.h"
 
 namespace keel::server {
@@ -40,15 +41,14 @@ std::vector<node::MemberDescription> ProbeOthers(const SurvivingMember& self,
   std::vector<node::MemberDescription> answers;
   for (auto& [id, future] : pending) {
     Answer answer = future.get();
-    // A member that disagrees about a certificate is running, and may well have a majority.
-    const std::string failure(answer.status().message());
-    if (failure.find(" certificate") != std::string::npos) {
+    // A member that disagrees about TLS is running, and may well have a majority.
+    if (ErrorKindOf(answer.status()) == ErrorKind::kTls) {
       node::MemberDescription& stranger = answers.emplace_back();
       stranger.member = id;
       stranger.cluster_id = self.cluster_id;
       stranger.name = members.at(id).name +
                       ", or else a stranger at its address, which you must stop or block [" +
-                      failure + "]";
+                      std::string(answer.status().message()) + "]";
     } else if (answer.ok() && answer->member != self.id) {
       answers.push_back(*std::move(answer));
     }

@@ -75,10 +75,10 @@ class RawStream::State::Observer final : public net::CallObserver {
     state_->changed.NotifyAll();
   }
   void OnDone(const Status& end, const net::Metadata& trailers) override {
-    const Status status = RecognizeEtcdError(end);
+    const bool never_sent = trailers.Find(net::kNeverSent).has_value();
+    const Status status = never_sent ? AsUnreachable(end) : RecognizeEtcdError(end);
     if (state_->stream.endpoint != nullptr) {
-      state_->core->OnStreamEnd(state_->stream.endpoint, status,
-                                trailers.Find(net::kNeverSent).has_value());
+      state_->core->OnStreamEnd(state_->stream.endpoint, status, never_sent);
     }
     state_->stream.channel = nullptr;
     state_->End(status);

@@ -62,6 +62,7 @@ class Dispatcher::AttemptObserver final : public net::CallObserver {
       end = Internal("the server did not send exactly one response to a unary call");
     }
     const Outcome outcome = OutcomeOf(end, trailers);
+    if (outcome == Outcome::kUnreachable) end = AsUnreachable(end);
     core_->OnAttemptEnd(number_, attempt_.number, outcome, std::move(end), std::move(response_));
   }
 
@@ -405,8 +406,12 @@ void Dispatcher::GiveUp(Call* call) {
   if (!leaderless.empty()) words += "; these members answer but have no leader: " + leaderless;
   // A full disk or a fence explains the timeout better than that nobody has answered.
   const ErrorKind kind = ErrorKindOf(call->last_refusal);
-  if (kind != ErrorKind::kNoSpace && kind != ErrorKind::kFenced)
-    return Fail(call, DeadlineExceeded(std::move(words)));
+  if (kind != ErrorKind::kNoSpace && kind != ErrorKind::kFenced) {
+    const Status timeout = DeadlineExceeded(std::move(words));
+    if (leaderless.empty()) return Fail(call, timeout);
+    const std::string no_leader = DetailsOf(StatusOf(ApiError::kNoLeader)).reason;
+    return Fail(call, WithKind(timeout, ErrorKind::kUnavailable, no_leader));
+  }
   Fail(call, call->last_refusal.WithContext("still refused after " +
                                             std::to_string(call->spec.timeout_us / 1000) + " ms"));
 }

@@ -260,7 +260,7 @@ void MemberDiscovery::OnAnswer() {
 // Uses this member only for the calls that are waiting now, because it refuses most calls.
 void MemberDiscovery::PickSecondBest() {
   environment_.pool->SetFirst(second_best_);
-  const Status cause = tls_failure_.ok() ? Unavailable("") : tls_failure_;
+  const Status cause = tls_failure_.ok() ? AsUnreachable(Unavailable("")) : tls_failure_;
   environment_.on_picked(
       second_best_ != nullptr ? Status() : cause.WithMessage("no endpoint answers: " + failures_));
   environment_.pool->SetFirst(nullptr);

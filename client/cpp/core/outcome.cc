@@ -12,6 +12,8 @@ namespace keel {
 
 namespace {
 
+constexpr std::string_view kUnreachableReason = "Unreachable";
+
 // These codes come from a broken connection or a busy proxy, which time may cure.
 bool IsTransient(Code code) {
   return code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kCancelled;
@@ -105,6 +107,17 @@ bool IsReplyOfMember(const Status& status) {
 }
 
 bool IsTlsRefusal(const Status& status) { return ErrorKindOf(status) == ErrorKind::kTls; }
+
+Status AsUnreachable(const Status& status) {
+  if (status.code() != Code::kUnavailable || status.details() != nullptr) return status;
+  return WithDetails(status, {.kind = ErrorKind::kUnavailable,
+                              .effect = ErrorEffect::kNotByThisAttempt,
+                              .reason = std::string(kUnreachableReason)});
+}
+
+bool IsUnreachable(const Status& status) {
+  return IsTlsRefusal(status) || DetailsOf(status).reason == kUnreachableReason;
+}
 
 bool IsTokenRefusal(const Status& status) { return AdvisesRetry(status, ErrorRetry::kAfterLogin); }
 

@@ -56,6 +56,10 @@ enum class Outcome : uint8_t {
 // Returns whether the client or the member has refused the other's certificate, or their TLS
 // settings do not fit. The member has not read the request then, and a retry would fail again.
 [[nodiscard]] bool IsTlsRefusal(const Status& status);
+// Marks the failure of a request that never left the client, because no connection could be made.
+[[nodiscard]] Status AsUnreachable(const Status& status);
+// Returns whether AsUnreachable() has made this failure, or TLS has refused the connection.
+[[nodiscard]] bool IsUnreachable(const Status& status);
 // Returns whether a member has refused the token, or wants one.
 [[nodiscard]] bool IsTokenRefusal(const Status& status);
 // Returns whether the request itself may have caused the error. Such a call gets only a few

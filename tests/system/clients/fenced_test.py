@@ -2,11 +2,12 @@
 
 import contextlib
 import itertools
+import subprocess
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_CLIENT, STEADY_LEADER, Cluster
+from tests.support.cluster import CHEAP_PASSWORDS, ENVIRONMENT, PATIENT_CLIENT, STEADY_LEADER, Cluster
 from tests.support.proxy import Proxy
 from tests.support.settings import program_path
 from tests.system.clients.direct import FENCE_NONE, FENCE_READS_AND_WRITES, FENCE_WRITES, Gateway
@@ -84,6 +85,24 @@ def test_keelctl_finds_the_living_cluster(clusters):
         done = clusters.keelctl(endpoints, "put", key := new_name(), "v")
         assert (done.returncode, clusters.gateway.read(key)) == (0, b"v"), done.stderr
         assert clusters.keelctl(endpoints, "get", key, "--print-value-only").stdout == "v\n"
+
+
+def test_the_streams_of_keelctl_find_the_living_cluster(clusters, tmp_path):
+    def await_output(wanted, *words):
+        command = clusters.old.client_command(program_path("keelctl"), *PATIENT_CLIENT, *clusters.flags, *words, endpoints=endpoints)
+        process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT))
+        stack.callback(process.kill)
+        assert wanted in process.stdout.readline()
+
+    clusters.fence()
+    endpoints = [*clusters.old.members, *clusters.living.members]
+    assert clusters.keelctl(endpoints, "put", key := new_name(), "v").returncode == 0
+    with contextlib.ExitStack() as stack:
+        await_output("PUT", "watch", key, "--rev=1")
+        await_output(f"{key}-lock/", "lock", f"{key}-lock")
+        await_output(f"{key}-election/", "elect", f"{key}-election", "me")
+        await_output(f"{key}-election/", "elect", f"{key}-election", "--listen")
+    assert f"saving from {endpoints[-1].endpoint}" in clusters.keelctl(endpoints, "snapshot", "save", f"{tmp_path}/saved").stderr
 
 
 @pytest.mark.parametrize("place", [0, 2], ids=["living first", "living last"])

@@ -1,5 +1,6 @@
 #include "tools/keelctl/calls/accounts.h"
 
+#include "api/errors/list.h"
 #include "api/etcdserverpb/auth.pb.h"
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
@@ -12,8 +13,7 @@ Status CreateRole(Calls& calls, const NewRole& role) {
   pb::AuthRoleAddRequest add;
   add.set_name(role.name);
   const Status added = calls.Any<pb::AuthRoleAddResponse>(method::kRoleAdd, add).status();
-  if (added.message().find("role name already exists") == std::string::npos)
-    KEEL_RETURN_IF_ERROR(added);
+  if (!HasReason(added, ApiError::kRoleExists)) KEEL_RETURN_IF_ERROR(added);
   for (const auto* ranges : {&role.reads, &role.writes}) {
     for (const keel::KeyRange& range : *ranges) {
       pb::AuthRoleGrantPermissionRequest grant;
@@ -36,8 +36,7 @@ Status CreateUser(Calls& calls, const NewUser& user) {
                     : add.set_hashedpassword(EncodeBase64(user.hash));
   add.mutable_options()->set_no_password(user.password.empty());
   const Status added = calls.Any<pb::AuthUserAddResponse>(method::kUserAdd, add).status();
-  if (added.message().find("user name already exists") == std::string::npos)
-    KEEL_RETURN_IF_ERROR(added);
+  if (!HasReason(added, ApiError::kUserExists)) KEEL_RETURN_IF_ERROR(added);
   pb::AuthUserGrantRoleRequest grant;
   grant.set_user(user.name);
   grant.set_role(user.role);

@@ -5,8 +5,10 @@
 #include <chrono>
 #include <thread>
 
+#include "api/errors/list.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "base/mutex.h"
+#include "client/cpp/core/outcome.h"
 #include "client/cpp/core/raw.h"
 #include "net/io/url.h"
 #include "net/transport/grpc_wire.h"
@@ -37,8 +39,7 @@ bool IsRead(std::string_view path, std::string_view request) {
 }
 
 Status WithoutUnknownOutcome(const Status& status) {
-  if (!keel::IsOutcomeUnknown(status)) return status;
-  return {status.code(), std::string(status.message().substr(status.message().find(": ") + 2))};
+  return keel::IsOutcomeUnknown(status) ? DetailsOf(status).cause : status;
 }
 
 }  // namespace
@@ -46,8 +47,9 @@ Status WithoutUnknownOutcome(const Status& status) {
 Result<net::Address> ParseEndpoint(const std::string& endpoint, net::Address::Tls default_tls) {
   auto address = net::ParseUrl(
       endpoint, {.scheme_optional = true, .default_tls = default_tls, .allows_unix = false});
-  if (!address.ok()) return address.status().WithContext("endpoint");
-  return address;
+  if (address.ok()) return address;
+  return WithKind(address.status().WithContext("endpoint"), ErrorKind::kInvalidArgument,
+                  kBadEndpoint);
 }
 
 keel::Options ToClientOptions(const CallsOptions& options) {
@@ -143,6 +145,11 @@ Status Calls::Call(const std::string& endpoint, std::string_view method, const M
                    Message* answer, const Limits& limits) {
   KEEL_RETURN_IF_ERROR(CheckSettings());
   const auto bytes = Await(endpoint, method, request, limits);
+  if (method == method::kKeelTxn && bytes.status().code() == Code::kUnimplemented) {
+    return bytes.status().WithMessage(
+        "the server is etcd, which has neither counters nor keys with a TTL: use a txn that "
+        "compares the old value, or a lease");
+  }
   if (!bytes.ok()) return bytes.status();
   return answer->ParseFromString(*bytes) ? Status() : Internal("the answer cannot be read");
 }
@@ -164,7 +171,7 @@ Status Calls::AwaitLeader() {
     if (!answer.ok()) return answer.status();
     if (answer->leader() != 0) return {};
     if (interrupt::StopRequested()) return Cancelled("interrupted");
-    if (std::chrono::steady_clock::now() >= deadline) return Unavailable("etcdserver: no leader");
+    if (std::chrono::steady_clock::now() >= deadline) return StatusOf(ApiError::kNoLeader);
     std::this_thread::sleep_for(kLeaderPollInterval);
   }
 }
@@ -181,35 +188,24 @@ ReadOutcome ReadNext(keel::RawStream* stream, google::protobuf::MessageLite* mes
   return stream->Read(message) ? ReadOutcome::kMessage : ReadOutcome::kEnded;
 }
 
-bool NeverSent(const Status& status) {
-  const std::string_view words = status.message();
-  return status.code() == Code::kUnavailable &&
-         (words.starts_with("connecting to ") || words.starts_with("no endpoint answers"));
-}
-
-bool IsCompacted(std::string_view words) {
-  return words.find("required revision has been compacted") != std::string_view::npos;
-}
+bool NeverSent(const Status& status) { return keel::IsUnreachable(status); }
 
 std::string DescribeFailure(const Status& status) {
-  std::string words(WithoutUnknownOutcome(status).message());
+  if (status.code() == Code::kDeadlineExceeded) return "context deadline exceeded";
+  // Scripts for etcdctl may compare this line, so it does without the server's explanation.
+  if (HasReason(status, ApiError::kLeaseNotFound))
+    return std::string(StatusOf(ApiError::kLeaseNotFound).message());
+  std::string words(status.message());
   std::replace(words.begin(), words.end(), '\n', ' ');
-  if (words.starts_with("etcdserver: ") || words.starts_with("auth: ")) return words;
-  // Use etcd's familiar timeout message, except for TLS errors, which a longer timeout cannot fix.
-  const bool is_tls_failure =
-      words.find("certificate") != std::string::npos || words.find("TLS") != std::string::npos;
-  if (status.code() == Code::kDeadlineExceeded && !is_tls_failure) {
-    return "context deadline exceeded";
-  }
-  if (status.code() == Code::kUnimplemented && words.find("keel.api.KV") != std::string::npos) {
-    return "the server is etcd, which has neither counters nor keys with a TTL: use a txn that "
-           "compares the old value, or a lease";
-  }
   if (status.code() == Code::kUnimplemented) {
     return "the server does not support this request" + (words.empty() ? "" : " (" + words + ")");
   }
   if (words.empty()) return std::string(CodeName(status.code()));
   return words;
+}
+
+Status DescribeWithContext(const Status& status, const std::string& context) {
+  return status.WithMessage(context + ": " + DescribeFailure(status));
 }
 
 }  // namespace keel::ctl

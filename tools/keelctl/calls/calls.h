@@ -43,8 +43,10 @@ struct CallsOptions {
   std::string note;  // for the history
 };
 
+inline constexpr std::string_view kBadEndpoint = "BadEndpoint";
+
 // Parses "host:port", with or without a scheme. An endpoint without a scheme uses TLS if
-// `default_tls` is set. The message of a failure begins with "endpoint: ".
+// `default_tls` is set. A failure has the reason kBadEndpoint.
 [[nodiscard]] Result<net::Address> ParseEndpoint(
     const std::string& endpoint, net::Address::Tls default_tls = net::Address::Tls::kOff);
 [[nodiscard]] keel::Options ToClientOptions(const CallsOptions& options);
@@ -120,10 +122,10 @@ enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };
 
 // Returns the message for a failure on one line, in etcdctl's wording.
 [[nodiscard]] std::string DescribeFailure(const Status& status);
+// Returns the failure with `context` in front of DescribeFailure(), and with the same details.
+[[nodiscard]] Status DescribeWithContext(const Status& status, const std::string& context);
 // Returns whether the failed request never reached a server.
 [[nodiscard]] bool NeverSent(const Status& status);
-// Whether an error message says that the requested revision has been compacted.
-[[nodiscard]] bool IsCompacted(std::string_view words);
 
 // Runs query(endpoint) on one thread per endpoint, and returns the results.
 template <class Query>

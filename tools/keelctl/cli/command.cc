@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "api/errors/list.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
 #include "keel/types.h"
@@ -105,36 +106,32 @@ ExitCode CommandContext::Fail(ExitCode code, std::string_view words) const {
   if (blames_input && interrupt::StopRequested())
     return Fail(ExitCode::kInterrupted, "interrupted");
   terminal().Note("Error: " + std::string(words));
-  ExplainError(words);
   return code;
 }
 
-void CommandContext::ExplainError(std::string_view words) const {
-  const auto says = [words](std::string_view part) {
-    return words.find(part) != std::string_view::npos;
-  };
-  if (IsCompacted(words)) {
+ExitCode CommandContext::Fail(ExitCode code, std::string_view words, const Status& failure) const {
+  const ExitCode result = Fail(code, words);
+  ExplainError(failure);
+  return result;
+}
+
+void CommandContext::ExplainError(const Status& failure) const {
+  if (ErrorKindOf(failure) == ErrorKind::kCompacted) {
     terminal().Note(
         "by default, keeld shortens the history to 1 hour when it takes 256 MiB; "
         "--auto-compaction-retention=0 keeps all of it, unless a disk or the quota is nearly full. "
         "A watch also ends like this if its member "
         "logs event=revision_too_large");
-  } else if (says("etcdserver: too many operations in txn request")) {
-    terminal().Note("split the transaction, or raise keeld's --max-txn-ops (128 by default)");
-  } else if (says("etcdserver: request is too large") || says("message larger than max")) {
-    terminal().Note(
-        "write less at once, or raise keeld's --max-request-bytes (1.5 MiB by default)");
-  } else if (says("127.0.0.1:2379") && !flags().IsSet("endpoints") &&
+  } else if (NeverSent(failure) && !flags().IsSet("endpoints") &&
+             endpoints() == std::vector<std::string>{"127.0.0.1:2379"} &&
              access(kHostProfile, F_OK) == 0) {
     terminal().Note(std::string("only root can use this host's profile, ") + kHostProfile +
                     ": try sudo");
-  } else if (says("etcdserver: unhealthy cluster")) {
+  } else if (HasReason(failure, ApiError::kUnhealthy)) {
     terminal().Note(
         "with the members that are down, this change would endanger the majority: see keelctl "
         "doctor");
-  } else if (says("etcdserver: user name is empty")) {
-    terminal().Note("this cluster has users and roles: give --user NAME, or a user's --cert");
-  } else if (says("etcdserver: permission denied") && !UserName().empty()) {
+  } else if (HasReason(failure, ApiError::kPermissionDenied) && !UserName().empty()) {
     const bool has_login = !settings().calls.user.empty();
     terminal().Note("you are the user " + Quote(UserName()) +
                     (has_login ? ", whose roles do not allow this"
@@ -155,25 +152,23 @@ ExitCode CommandContext::Fail(const Status& status) const {
   if (status.code() == Code::kCancelled && interrupt::StopRequested()) {
     return Fail(ExitCode::kInterrupted, "interrupted");
   }
-  const bool endpoint_is_wrong = status.message().starts_with("endpoint: ");
-  if (endpoint_is_wrong && status.code() == Code::kInvalidArgument) {
-    return Fail(ExitCode::kBadArguments, status.message());
-  }
-  if (endpoint_is_wrong && status.code() == Code::kUnimplemented) {
-    return Fail(ExitCode::kBadFeature, status.message());
+  if (DetailsOf(status).reason == kBadEndpoint) {
+    const bool is_unsupported = status.code() == Code::kUnimplemented;
+    return Fail(is_unsupported ? ExitCode::kBadFeature : ExitCode::kBadArguments, status.message());
   }
   std::string words = DescribeFailure(status);
   if (status.code() == Code::kDeadlineExceeded) {
-    const size_t leaderless = status.message().find("; these members answer but have no leader");
     words += ": no reply in time";
-    if (leaderless != std::string_view::npos) words += status.message().substr(leaderless);
+    const Status timeout = keel::IsOutcomeUnknown(status) ? DetailsOf(status).cause : status;
+    // The message of such a timeout names the members that answer without a leader.
+    if (HasReason(timeout, ApiError::kNoLeader)) words += "; " + std::string(timeout.message());
     words += " (run keelctl doctor to find out why)";
     if (keel::IsOutcomeUnknown(status)) {
       words +=
           "; the command may still take effect, and long work needs a longer --command-timeout";
     }
   }
-  return Fail(NeverSent(status) ? ExitCode::kBadConnection : ExitCode::kError, words);
+  return Fail(NeverSent(status) ? ExitCode::kBadConnection : ExitCode::kError, words, status);
 }
 
 ExitCode CommandContext::Print(const Printed& printed) const {

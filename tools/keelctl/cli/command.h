@@ -113,8 +113,10 @@ class CommandContext {
   void Out(std::string_view text) const { terminal().Out(text); }
   // Prints "Error: ..." on standard error and returns `code`.
   ExitCode Fail(ExitCode code, std::string_view words) const;
+  // The same, for words that describe the failure of a call.
+  ExitCode Fail(ExitCode code, std::string_view words, const Status& failure) const;
   // Some errors must keep etcd's words, which say too little. For those it prints a second line.
-  void ExplainError(std::string_view words) const;
+  void ExplainError(const Status& failure) const;
   // Prints the error of a call. Returns kBadConnection if no endpoint could be reached, otherwise
   // kError.
   ExitCode Fail(const Status& status) const;

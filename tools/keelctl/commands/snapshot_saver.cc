@@ -75,16 +75,21 @@ SnapshotSaver::SnapshotSaver(std::unique_ptr<backup::ObjectWriter> file, Options
 Status SnapshotSaver::Add(const etcdserverpb::SnapshotResponse& answer) {
   if (size_bytes_ == 0 && writer_ == nullptr) KEEL_RETURN_IF_ERROR(Begin(answer));
   size_bytes_ += answer.blob().size();
-  return writer_ != nullptr ? writer_->AddChunk(answer.blob())
-                            : file_->Append(sum_.Add(answer.blob()));
+  return NoteWrite(writer_ != nullptr ? writer_->AddChunk(answer.blob())
+                                      : file_->Append(sum_.Add(answer.blob())));
 }
 
 Status SnapshotSaver::Finish() {
-  if (writer_ != nullptr) return writer_->Complete();
+  if (writer_ != nullptr) return NoteWrite(writer_->Complete());
   if (size_bytes_ == 0) return DataLoss("the stream ended before its last chunk");
   KEEL_RETURN_IF_ERROR(sum_.Check());
-  KEEL_RETURN_IF_ERROR(file_->Append(sum_.sum()));
-  return file_->Complete();
+  KEEL_RETURN_IF_ERROR(NoteWrite(file_->Append(sum_.sum())));
+  return NoteWrite(file_->Complete());
+}
+
+Status SnapshotSaver::NoteWrite(Status written) {
+  has_failed_ = !written.ok();
+  return written;
 }
 
 Status SnapshotSaver::Begin(const etcdserverpb::SnapshotResponse& first) {

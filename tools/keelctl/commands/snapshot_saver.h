@@ -34,12 +34,16 @@ class SnapshotSaver {
   // Must be called after the last message. Completes the file.
   Status Finish();
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
+  // Returns whether the file could not be written.
+  [[nodiscard]] bool has_failed() const { return has_failed_; }
 
  private:
   Status Begin(const etcdserverpb::SnapshotResponse& first);
+  Status NoteWrite(Status written);
 
   const Options options_;
   uint64_t size_bytes_ = 0;
+  bool has_failed_ = false;
   // The writer takes the file, unless the snapshot is a database of etcd.
   std::unique_ptr<backup::ObjectWriter> file_;
   std::unique_ptr<backup::SnapshotWriter> writer_;

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "api/errors/list.h"
 #include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
@@ -23,20 +24,15 @@ constexpr std::chrono::minutes kTtlsValid(1);
 constexpr const char* kStartAgain =
     ": stop the standby, delete its data directories, and start again";
 
-bool HasMessage(const Status& status, kv::KvError error) {
-  return status.message().find(kv::KvErrorText(error)) != std::string_view::npos;
-}
-
 // A member may be restarting, another copier may have been faster, or the users may have changed.
 // If the source is fenced, the standby is about to be promoted.
 bool IsWorthRetrying(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
-         status.code() == Code::kUnauthenticated ||
-         status.message().find("too many requests") != std::string_view::npos ||
-         status.message().starts_with("the standby: etcdserver: authentication failed") ||
-         HasMessage(status, kv::KvError::kStandbyHasMoved) ||
-         HasMessage(status, kv::KvError::kNotStandby) || HasMessage(status, kv::KvError::kFenced) ||
-         HasMessage(status, kv::KvError::kAuthOldRevision);
+         status.code() == Code::kUnauthenticated || HasReason(status, ApiError::kTooManyRequests) ||
+         HasReason(status, ApiError::kShortOfSpace) ||
+         HasReason(status, ApiError::kStandbyHasMoved) ||
+         HasReason(status, ApiError::kNotStandby) || HasReason(status, ApiError::kFenced) ||
+         HasReason(status, ApiError::kAuthOldRevision);
 }
 
 bool IsEnabled(const kv::CopiedAuth& auth) {
@@ -57,7 +53,7 @@ Result<uint64_t> CountVersions(const backup::EtcdDatabase& image, Revision after
 Status BlameSource(const Status& status) {
   if (status.ok() || status.code() == Code::kCancelled) return status;
   const std::string advice = status.code() == Code::kOutOfRange ? kStartAgain : "";
-  return Status(status.code(), "the source: " + DescribeFailure(status) + advice);
+  return status.WithMessage("the source: " + DescribeFailure(status) + advice);
 }
 
 template <class T>
@@ -74,8 +70,8 @@ Result<api::StandbyResponse> ReadStandby(Calls& calls) {
                                                {.timeout_us = timeout_us, .is_idempotent = true});
   if (reply.ok()) return reply;
   if (reply.status().code() != Code::kUnimplemented) {
-    return Status(reply.status().code(), "the target " + Join(calls.options().endpoints, ",") +
-                                             ": " + DescribeFailure(reply.status()));
+    return DescribeWithContext(reply.status(),
+                               "the target " + Join(calls.options().endpoints, ","));
   }
   return FailedPrecondition(
       "the target is not Keel. To move to etcd with the same revisions, restore a file of `etcdctl "
@@ -218,7 +214,7 @@ Status Copier::TryRound(Round round) {
 // The data matters more, so a failure does not stop the copy.
 void Copier::CopyRules() {
   const Result<bool> has_changed = ctl::CopyRules(source_.calls(), *target_);
-  if (HasMessage(has_changed.status(), kv::KvError::kFenced)) return;
+  if (HasReason(has_changed.status(), ApiError::kFenced)) return;
   // The size of the parts follows a setting.
   if (has_changed.value_or(true)) is_resumed_ = false;
   const std::string failure = has_changed.ok() ? "" : DescribeFailure(has_changed.status());
@@ -236,7 +232,7 @@ Status Copier::CopyChanges(const Source::Head& head) {
   for (const kv::KeyValue& change : update.changes) ids.push_back(change.lease);
   KEEL_RETURN_IF_ERROR(AddNewLeases(std::move(ids), &update));
   const Status sent = Send(std::move(update));
-  if (!HasMessage(sent, kv::KvError::kStandbyHasMoved)) return sent;
+  if (!HasReason(sent, ApiError::kStandbyHasMoved)) return sent;
   // Another copier was faster, which is just as good.
   KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse standby, ReadStandby(*target_));
   if (!standby.is_standby()) return sent;
@@ -292,8 +288,12 @@ Status Copier::Send(kv::SourceUpdate update) {
     request.set_checksum(part.checksum);
     request.set_data(std::move(part.bytes));
     const auto reply = target_->Any<api::StandbyResponse>(method::kStandbyCopy, request);
-    if (!reply.ok())
-      return Status(reply.status().code(), "the standby: " + DescribeFailure(reply.status()));
+    if (!reply.ok()) {
+      const Status failure = DescribeWithContext(reply.status(), "the standby");
+      // An update may have changed root's password, so Connect() must choose the login again.
+      const bool needs_login = HasReason(failure, ApiError::kAuthFailed);
+      return needs_login ? Unauthenticated(std::string(failure.message())) : failure;
+    }
     standby_id_ = reply->header().cluster_id();
   }
   revision_ = update.through;

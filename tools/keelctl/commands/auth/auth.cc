@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "api/errors/list.h"
 #include "api/keel/admin.pb.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
@@ -54,14 +55,12 @@ ExitCode RunAuthEnable(CommandContext& context) {
   }
   auto answer =
       context.calls().Any<pb::AuthEnableResponse>(method::kAuthEnable, pb::AuthEnableRequest());
-  const bool roleless =
-      !answer.ok() &&
-      answer.status().message().find("root user does not have root role") != std::string_view::npos;
-  if (roleless) {  // like etcdctl, create the role "root" if necessary and grant it to the user
+  // Like etcdctl, create the role "root" if necessary and grant it to the user.
+  if (HasReason(answer.status(), ApiError::kRootRoleNotExist)) {
     pb::AuthRoleAddRequest role;
     role.set_name("root");
     const auto added = context.calls().Any<pb::AuthRoleAddResponse>(method::kRoleAdd, role);
-    if (!added.ok() && added.status().message().find("already exists") == std::string_view::npos) {
+    if (!added.ok() && !HasReason(added.status(), ApiError::kRoleExists)) {
       return context.Fail(added.status());
     }
     pb::AuthUserGrantRoleRequest grant;

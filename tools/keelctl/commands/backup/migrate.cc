@@ -56,8 +56,7 @@ class Migration {
 
   Status DryRun() {
     const auto source = from_.Any<pb::StatusResponse>(method::kStatus, pb::StatusRequest());
-    if (!source.ok())
-      return Status(source.status().code(), "the source: " + DescribeFailure(source.status()));
+    if (!source.ok()) return DescribeWithContext(source.status(), "the source");
     pb::RangeRequest all;
     all.set_key(std::string(1, '\0'));
     all.set_range_end(all.key());
@@ -124,8 +123,7 @@ class Migration {
         method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
     is_source_keel_ = source.ok();
     if (source.status().code() == Code::kUnimplemented) return int64_t{0};
-    if (!source.ok())
-      return Status(source.status().code(), "the source: " + DescribeFailure(source.status()));
+    if (!source.ok()) return DescribeWithContext(source.status(), "the source");
     // The target would let the leases expire that an earlier source may still renew.
     if (source->holds_leases() && context_.flags().Switch("switch")) {
       return FailedPrecondition(

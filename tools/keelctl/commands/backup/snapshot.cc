@@ -141,11 +141,12 @@ ExitCode RunSnapshotSave(CommandContext& context) {
                                          .wants_chunks = true},
                                         &saving);
   if (!status.ok()) {
-    if (status.message().starts_with("s3://")) return context.Fail(ExitCode::kIo, status.message());
+    if (backup::IsUrl(path) && saving.has_failed())
+      return context.Fail(ExitCode::kIo, status.message());
     if (NeverSent(status)) return context.Fail(status);
     const std::string advice =
         status.code() == Code::kUnavailable ? std::string("; ") + kSaveOffline : "";
-    return context.Fail(ExitCode::kInterrupted, DescribeFailure(status) + advice);
+    return context.Fail(ExitCode::kInterrupted, DescribeFailure(status) + advice, status);
   }
   if (HasNoLeader(calls)) {
     context.terminal().Note(
@@ -224,20 +225,17 @@ Result<CheckedSnapshot> CheckSnapshot(CommandContext& context, const std::string
       .file = source->summary(), .found = *found, .hash = ShortHash(source->summary().sum)};
 }
 
-// Prints an error and adds the path of the file if the message does not contain it.
-ExitCode FailFor(CommandContext& context, const std::string& path, const Status& status) {
-  const std::string words(status.message());
-  const std::string named = words.find(path) == std::string::npos ? path + ": " + words : words;
+ExitCode FailForFile(CommandContext& context, const Status& status) {
   switch (status.code()) {
     case Code::kNotFound:
     case Code::kPermissionDenied:
-      return context.Fail(ExitCode::kIo, named);
+      return context.Fail(ExitCode::kIo, status.message());
     case Code::kCancelled:
       return context.Fail(ExitCode::kInterrupted, status.message());
     case Code::kUnimplemented:
-      return context.Fail(ExitCode::kBadFeature, named);
+      return context.Fail(ExitCode::kBadFeature, status.message());
     default:
-      return context.Fail(ExitCode::kError, named);
+      return context.Fail(ExitCode::kError, status.message());
   }
 }
 
@@ -322,7 +320,7 @@ ExitCode RunSnapshotStatus(CommandContext& context) {
     return context.Fail(ExitCode::kBadArguments, "snapshot status requires exactly one argument");
   }
   const auto snapshot = CheckSnapshot(context, context.words()[0], /*requires_sum=*/false);
-  if (!snapshot.ok()) return FailFor(context, context.words()[0], snapshot.status());
+  if (!snapshot.ok()) return FailForFile(context, snapshot.status());
   return context.Print(PrintSummary(context.style(), *snapshot));
 }
 
@@ -331,7 +329,7 @@ ExitCode RunSnapshotVerify(CommandContext& context) {
     return context.Fail(ExitCode::kBadArguments, "snapshot verify requires exactly one argument");
   }
   const auto snapshot = CheckSnapshot(context, context.words()[0], /*requires_sum=*/true);
-  if (!snapshot.ok()) return FailFor(context, context.words()[0], snapshot.status());
+  if (!snapshot.ok()) return FailForFile(context, snapshot.status());
   context.Out(context.words()[0] + " is complete and consistent\n" + Findings(*snapshot));
   return ExitCode::kSuccess;
 }
@@ -365,7 +363,7 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
   options.on_progress = ShowRestoreProgress(progress.get());
   const auto restored = RestoreAny(context, options);
   progress.reset();
-  if (!restored.ok()) return FailFor(context, options.snapshot, restored.status());
+  if (!restored.ok()) return FailForFile(context, restored.status());
   context.Out("Restored " + options.name + ", member " + Hex(restored->member_id, 1) +
               " of the new cluster " + Hex(restored->cluster_id, 1) + ", in " + options.data_dir +
               "\nThe new cluster starts at revision " + std::to_string(restored->revision.value()) +

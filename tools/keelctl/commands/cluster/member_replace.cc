@@ -19,6 +19,7 @@
 #include <set>
 #include <thread>
 
+#include "api/errors/list.h"
 #include "net/io/resolve.h"
 #include "net/io/url.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -179,11 +180,11 @@ class Replacement {
       return Cancelled("interrupted; `keelctl member list` shows whether the new member was added");
     }
     std::string words = "the new member was not added: " + DescribeFailure(status);
-    if (status.message().find("too many learner") != std::string_view::npos) {
+    if (HasReason(status, ApiError::kTooManyLearners)) {
       words += "; promote or remove the learner that `keelctl member list` shows first";
     }
     if (is_old_removed_) words += "; continue with " + AddCommand();
-    return {status.code(), words};
+    return status.WithMessage(words);
   }
 
   // Waits until the new member is a voter: it must be started and catch up. Some servers promote it
@@ -284,9 +285,7 @@ class Replacement {
   static bool IsTemporary(const Status& status) {
     return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
   }
-  static bool IsUnhealthy(const Status& status) {
-    return status.message().find("unhealthy cluster") != std::string_view::npos;
-  }
+  static bool IsUnhealthy(const Status& status) { return HasReason(status, ApiError::kUnhealthy); }
 
   // Repeats the request for some time, because a cluster that has just lost a member accepts no
   // change for some seconds.
@@ -423,7 +422,7 @@ ExitCode FailWithoutMembers(CommandContext& context, const Status& status) {
 // The error message says what was done and how to continue, also after an interruption.
 ExitCode FailHalfway(CommandContext& context, const Status& status) {
   return context.Fail(status.code() == Code::kCancelled ? ExitCode::kInterrupted : ExitCode::kError,
-                      status.message());
+                      status.message(), status);
 }
 
 ExitCode RunMemberReplace(CommandContext& context) {

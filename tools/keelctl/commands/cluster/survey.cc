@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "api/errors/list.h"
 #include "api/etcdserverpb/kv.pb.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/http.h"
@@ -240,7 +241,7 @@ static Result<Survey> AskMembers(Calls& calls) {
     if (NeverSent(list.status())) return list.status();
   }
   // Without a login no member answers, which must not look like a cluster that is down.
-  if (list.status().message().find("user name is empty") != std::string_view::npos) {
+  if (HasReason(list.status(), ApiError::kUserEmpty)) {
     return Status(list.status().code(),
                   "this cluster has users and roles: give --user NAME:PASSWORD");
   }

@@ -187,7 +187,7 @@ ExitCode FailApply(const CommandContext& context, const keel::WriteReport& repor
   }
   if (report.status.code() == Code::kInvalidArgument ||
       report.status.code() == Code::kPermissionDenied) {
-    return context.Fail(ExitCode::kError, words + "; " + result);
+    return context.Fail(ExitCode::kError, words + "; " + result, report.status);
   }
   const std::string key =
       report.conflicts.empty() ? "" : ", such as " + Quote(report.conflicts[0].key);

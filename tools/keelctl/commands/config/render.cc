@@ -57,8 +57,8 @@ class Renderer {
       if (interrupt::StopRequested()) return EndAfterSignal(round.result);
       const Outcome outcome = round.result.outcome;
       if (outcome != Outcome::kInstalled && !has_used_cache) {
-        const bool may_pass =
-            outcome == Outcome::kRejected || IsCompacted(round.result.status.message());
+        const bool may_pass = outcome == Outcome::kRejected ||
+                              keel::ErrorKindOf(round.result.status) == keel::ErrorKind::kCompacted;
         if (is_once_ || (is_first && !may_pass)) return Fail(round.result);
       }
       NoteProblems(round, has_used_cache);

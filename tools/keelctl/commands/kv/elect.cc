@@ -2,6 +2,7 @@
 #include <thread>
 
 #include "api/v3electionpb/v3election.pb.h"
+#include "client/cpp/core/outcome.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/kv/lock_queue.h"
@@ -38,8 +39,7 @@ ExitCode Observe(CommandContext& context, const std::string& election) {
     }
     if (outcome == ReadOutcome::kInterrupted) return ExitCode::kSuccess;
     const Status status = (*stream)->status();
-    if (status.message().ends_with("invalid auth token") ||
-        status.message().ends_with("revision of auth store is old")) {
+    if (keel::IsTokenRefusal(status)) {
       // Unlike a stream, a read makes libkeel log in again.
       const Status read = ReadQueue(context, election, 1).status();
       if (!read.ok()) return FailInQueue(context, read, election);

@@ -43,7 +43,8 @@ ExitCode RunLeaseGrant(CommandContext& context) {
   const auto answer = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);
   if (!answer.ok()) {
     return context.Fail(ExitCode::kError,
-                        "failed to grant lease (" + DescribeFailure(answer.status()) + ")");
+                        "failed to grant lease (" + DescribeFailure(answer.status()) + ")",
+                        answer.status());
   }
   return context.Print(PrintGrant(context.style(), *answer));
 }
@@ -57,7 +58,8 @@ ExitCode RunLeaseRevoke(CommandContext& context) {
   const auto answer = context.calls().Any<pb::LeaseRevokeResponse>(method::kLeaseRevoke, request);
   if (!answer.ok()) {
     return context.Fail(ExitCode::kError,
-                        "failed to revoke lease (" + DescribeFailure(answer.status()) + ")");
+                        "failed to revoke lease (" + DescribeFailure(answer.status()) + ")",
+                        answer.status());
   }
   return context.Print(PrintRevoke(context.style(), lease, *answer));
 }
@@ -73,14 +75,18 @@ ExitCode RunLeaseTimeToLive(CommandContext& context) {
   request.set_keys(context.flags().Switch("keys"));
   const auto answer =
       context.calls().Any<pb::LeaseTimeToLiveResponse>(method::kLeaseTimeToLive, request);
-  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
+  if (!answer.ok())
+    return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()),
+                        answer.status());
   return context.Print(PrintTimeToLive(context.style(), *answer, request.keys()));
 }
 
 ExitCode RunLeaseList(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::LeaseLeasesResponse>(method::kLeaseLeases, pb::LeaseLeasesRequest());
-  if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
+  if (!answer.ok())
+    return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()),
+                        answer.status());
   return context.Print(PrintLeases(context.style(), *answer));
 }
 
@@ -103,7 +109,8 @@ ExitCode RunLeaseKeepAlive(CommandContext& context) {
     if (!answer.ok()) {
       return interrupt::StopRequested()
                  ? context.Fail(answer.status())
-                 : context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
+                 : context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()),
+                                answer.status());
     }
     if (answer->ttl() <= 0) {
       if (once) {

@@ -56,13 +56,8 @@ void WarnOfKeyWithoutLease(CommandContext& context, const std::string& queue) {
 }
 
 ExitCode FailInQueue(CommandContext& context, const Status& status, const std::string& queue) {
-  // These services report a denial with the code UNKNOWN.
-  const std::string words = DescribeFailure(status);
-  if (!context.flags().Switch("library-layout") ||
-      !words.starts_with("etcdserver: permission denied")) {
-    return context.Fail(status);
-  }
-  return context.Fail(keel::ExplainQueueDenial(PermissionDenied(words), queue));
+  if (!context.flags().Switch("library-layout")) return context.Fail(status);
+  return context.Fail(keel::ExplainQueueDenial(status, queue));
 }
 
 bool ShowKey(CommandContext& context, const std::string& key, std::string_view lost,

@@ -178,7 +178,7 @@ class Watches {
                                   ? "etcdserver: mvcc: required revision has been compacted"
                                   : std::string(status.message());
     context_.terminal().Note("watch was canceled (" + words + ")");
-    context_.ExplainError(words);
+    context_.ExplainError(status);
     return context_.Print(PrintWatch(context_.style(), response));
   }
 

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "api/errors/list.h"
 #include "base/text.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -243,10 +244,7 @@ Result<StepResponse> Abort(const CallsOptions& options, const std::string& prefi
   abort.set_seen_revision(seen_revision);
   const Result<StepResponse> step =
       Calls(options).Any<StepResponse>(method::kTakeReleaseStep, abort, {.is_idempotent = true});
-  if (step.status().code() != Code::kFailedPrecondition ||
-      !step.status().message().ends_with("has no release in progress")) {
-    return step;
-  }
+  if (!HasReason(step.status(), ApiError::kNoRelease)) return step;
   return FailedPrecondition(
       "the release has ended, by an earlier attempt of this command or by somebody else");
 }

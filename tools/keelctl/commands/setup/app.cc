@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "api/errors/list.h"
 #include "api/releases/records.h"
 #include "base/bytes.h"
 #include "base/crypto/crypt.h"
@@ -108,7 +109,7 @@ Status CheckRole(Calls& calls, const NewRole& role) {
   pb::AuthRoleGetRequest request;
   request.set_role(role.name);
   const auto found = calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, request);
-  if (found.status().message().find("role name not found") != std::string::npos) return {};
+  if (HasReason(found.status(), ApiError::kRoleNotFound)) return {};
   KEEL_RETURN_IF_ERROR(found.status());
   for (const authpb::Permission& permission : found->perm()) {
     const auto is_same = [&](const keel::KeyRange& range) {
@@ -129,8 +130,7 @@ Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& 
   pb::AuthUserGetRequest request;
   request.set_name(user);
   const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request);
-  if (found.status().message().find("user name not found") != std::string::npos)
-    return CheckRole(calls, role);
+  if (HasReason(found.status(), ApiError::kUserNotFound)) return CheckRole(calls, role);
   KEEL_RETURN_IF_ERROR(found.status());
   for (const std::string& held : found->roles()) {
     if (held == role.name) continue;
@@ -152,7 +152,7 @@ Status ChoosePassword(CommandContext& context, const std::filesystem::path& file
   std::vector<std::string> valid;
   if (exists && (!flags.Switch("new-password") || flags.Switch("keep-old"))) {
     const Status login = TryLogin(calls, *user);
-    if (login.message().find("authentication failed") != std::string::npos) {
+    if (HasReason(login, ApiError::kAuthFailed)) {
       return FailedPrecondition("the user " + user->name + " exists, and " + file.string() +
                                 " does not have its password: give the --dir that has it, or only "
                                 "--new-password, which locks out the programs with the old one");
@@ -268,7 +268,7 @@ Status RemoveApp(CommandContext& context) {
   pb::AuthUserGetRequest get;
   get.set_name(name);
   const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, get);
-  if (found.status().message().find("user name not found") == std::string::npos) {
+  if (!HasReason(found.status(), ApiError::kUserNotFound)) {
     KEEL_RETURN_IF_ERROR(found.status());
     if (std::ranges::count(found->roles(), role.role()) == 0) {
       return FailedPrecondition("the user " + name +

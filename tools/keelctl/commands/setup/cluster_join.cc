@@ -5,6 +5,7 @@
 #include <chrono>
 #include <iostream>
 
+#include "api/errors/errors.h"
 #include "base/fs/read_file.h"
 #include "server/backup/restore/restore.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -104,8 +105,7 @@ Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host&
                         std::min<std::chrono::microseconds>(timeout, kJoinRetryTime);
   while (true) {
     Result<api::JoinResponse> joined = calls.At<api::JoinResponse>(url, method::kJoin, request);
-    if (joined.status().message().find("signed by no trusted CA") != std::string_view::npos)
-      return RefuseFalseCluster(url);
+    if (DetailsOf(joined.status()).reason == kUntrustedCa) return RefuseFalseCluster(url);
     const Code code = joined.status().code();
     const bool has_no_reply =
         code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kUnknown;

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <map>
 
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "server/node/members/membership.h"
 #include "tools/keelctl/calls/methods.h"
@@ -28,31 +29,26 @@ Result<std::unique_ptr<Host>> OpenMember(const CommandContext& context) {
 
 // ---- cluster recover ----
 
-// keeld's own advice is about its flag.
-Status ExplainRefusal(const Status& failure) {
-  const std::string_view text = failure.message();
-  const size_t begin = text.find("refused, because ");
-  if (begin == std::string_view::npos) return failure;
-  const std::string_view reason = text.substr(begin, text.find(". ", begin) - begin);
-  return FailedPrecondition("nothing has changed: the recovery was " + std::string(reason));
-}
-
 // keeld itself refuses if a majority answers, or if another member has gone on alone. The flag
 // expires, because this command may be killed, and a later start must not force a cluster.
 Status ForceNewCluster(Host* host) {
   constexpr int64_t kStartWithinSeconds = 60;
   const std::string flag = "force-new-cluster-until";
   KEEL_RETURN_IF_ERROR(host->Stop());
+  const std::string mark = host->data_dir() + "/forced";
   std::error_code ignored;  // keeld reports a mark that is left
-  std::filesystem::remove(host->data_dir() + "/forced", ignored);
+  std::filesystem::remove(mark, ignored);
   KEEL_RETURN_IF_ERROR(
       host->ReplaceFlags({{flag, std::to_string(std::time(nullptr) + kStartWithinSeconds)}}));
   const Status forced = host->Start();
   KEEL_RETURN_IF_ERROR(host->ReplaceFlags({{flag, ""}}));
   if (!forced.ok()) {
+    // The mark holds the reason of a refusal, without keeld's advice about its flag.
+    const std::string refusal = ReadFile(mark).value_or("");
     // The member takes part in its cluster again.
     (void)host->Start(Host::Until::kItAnswers);
-    return ExplainRefusal(forced);
+    if (refusal.empty()) return forced;
+    return FailedPrecondition("nothing has changed: the recovery was refused, because " + refusal);
   }
   // keelctl on this host must not call the old members.
   std::filesystem::remove(host->data_dir() + "/endpoints", ignored);

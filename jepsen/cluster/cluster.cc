@@ -213,6 +213,7 @@ bool Cluster::MayLoseData(size_t node) const {
   return affected <= (size() - 1) / 2;
 }
 
+// This plays an operator, so it reads the words of the log: a run tests that the advice is right.
 Cluster::Advice Cluster::ReadAdvice(size_t node) const {
   if (!nodes_[node].is_damaged) return Advice::kNone;
   std::ifstream file(LogOf(node), std::ios::ate);

@@ -76,7 +76,7 @@ Value Number(std::string text) {
 
 }  // namespace
 
-EdnReader::EdnReader(std::string_view text) : text_(text) {
+EdnReader::EdnReader(std::string_view text, Position origin) : text_(text), origin_(origin) {
   line_starts_.push_back(0);
   for (size_t i = 0; i < text.size(); i++) {
     if (text[i] == '\n') line_starts_.push_back(i + 1);
@@ -87,7 +87,8 @@ EdnReader::EdnReader(std::string_view text) : text_(text) {
 Position EdnReader::PositionOf(size_t offset) const {
   const auto after = std::upper_bound(line_starts_.begin(), line_starts_.end(), offset);
   const auto line = static_cast<size_t>(after - line_starts_.begin());
-  return {.line = line, .column = offset - line_starts_[line - 1] + 1};
+  return {.line = origin_.line + line - 1,
+          .column = offset - line_starts_[line - 1] + (line == 1 ? origin_.column : 1)};
 }
 
 Status EdnReader::ErrorAt(size_t offset, std::string_view what) const {

@@ -27,7 +27,8 @@ struct Position {
 
 class EdnReader {
  public:
-  explicit EdnReader(std::string_view text);
+  // `origin` is the position of `text` within a larger text, for the messages of errors.
+  explicit EdnReader(std::string_view text, Position origin = {});
 
   // Skips white space, commas, comments and discarded values. Returns an error only if a discarded
   // value is invalid.
@@ -64,6 +65,7 @@ class EdnReader {
   [[nodiscard]] std::string_view TakeToken();
 
   std::string_view text_;
+  Position origin_;
   std::vector<size_t> line_starts_;
   size_t at_ = 0;
   int depth_ = 0;

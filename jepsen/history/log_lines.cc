@@ -88,15 +88,8 @@ class LineReader {
                      "the line is incomplete: it needs a process, a type, a function and a value, "
                      "separated by tabs");
     }
-    EdnReader reader(line_.substr(start));
+    EdnReader reader(line_.substr(start), {.line = number_, .column = start + 1});
     auto value = reader.Read();
-    if (!value.ok()) {
-      // The reader saw only the rest of the line, so replace its position with that in the whole
-      // text.
-      const Status failure = value.status();
-      const std::string_view words = failure.message();
-      return ErrorAt(number_, start + 1, words.substr(words.find(": ") + 2));
-    }
     at_ = start + reader.offset();
     return value;
   }

@@ -1,18 +1,12 @@
 #include "jepsen/workload/client.h"
 
+#include "client/cpp/core/outcome.h"
 #include "jepsen/workload/sdk.h"
 
-#include <algorithm>
-#include <array>
+#include <utility>
 
 namespace keel::jepsen {
 namespace {
-
-// Errors that prove that a write had no effect: the server returned them before it proposed the
-// write, or the channel returned them before it sent the request.
-constexpr std::array<std::string_view, 5> kRefusals = {
-    "etcdserver: no leader", "etcdserver: not leader", "etcdserver: too many requests",
-    "mvcc: database space exceeded", kNotSent};
 
 constexpr uint64_t kBackoffUsMax = 250'000;
 // Clients avoid a node if calls are waiting and the node has not replied for this long.
@@ -22,25 +16,11 @@ constexpr uint64_t kAvoidUs = 400'000;
 }  // namespace
 
 bool CertainlyNotDone(const Status& status) {
-  // If libkeel reports an unknown outcome, the code of the last attempt proves nothing about the
-  // earlier ones.
-  if (keel::IsOutcomeUnknown(status)) return false;
-  switch (status.code()) {
-    case Code::kInvalidArgument:
-    case Code::kNotFound:
-    case Code::kAlreadyExists:
-    case Code::kFailedPrecondition:
-    case Code::kOutOfRange:
-    case Code::kUnimplemented:
-    case Code::kPermissionDenied:
-    case Code::kUnauthenticated:
-      return true;
-    default:
-      break;
-  }
-  return std::any_of(kRefusals.begin(), kRefusals.end(), [&](std::string_view refusal) {
-    return status.message().find(refusal) != std::string_view::npos;
-  });
+  if (IsUnreachable(status)) return true;
+  // A failure without details proves nothing, and neither does an unknown outcome of libkeel.
+  if (status.ok() || !IsReplyOfMember(status)) return false;
+  const ErrorEffect effect = status.details()->effect;
+  return effect == ErrorEffect::kNotByThisAttempt || effect == ErrorEffect::kNone;
 }
 
 Client::~Client() = default;
@@ -118,18 +98,21 @@ void Client::SendRequestBytes(Where where, std::string request,
   if (channel->state() != net::AsioChannel::State::kReady) {
     channel->Connect();
     executor()->Post([done = std::move(done)] {
-      done({.status = Unavailable(std::string(kNotSent)), .response = {}, .trailers = {}});
+      const Status unsent = Unavailable("not connected, so the request was not sent");
+      done({.status = AsUnreachable(unsent), .response = {}, .trailers = {}});
     });
     return;
   }
   net::CallOptions options;
   options.path = where.path;
   options.metadata = std::move(where.metadata);
+  options.metadata.Add({"keel-details", "true"});
   options.timeout_us = where.timeout_us;
   NodeHealth& health = node_health_[where.node];
   if (health.waiting++ == 0) health.quiet_since_us = clock().MonotonicUs();
   net::CallUnary(channel, std::move(options), Payload::Of(std::move(request)),
                  [this, node = where.node, done = std::move(done)](net::UnaryResult result) {
+                   result.status = RecognizeEtcdError(result.status);
                    NoteAnswer(node, result.status);
                    done(std::move(result));
                  });

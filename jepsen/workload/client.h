@@ -20,9 +20,6 @@ namespace keel::jepsen {
 
 class Sdk;
 
-// The error message of a call that was not sent because its node was not connected.
-constexpr std::string_view kNotSent = "not connected, so the request was not sent";
-
 // Keel's own transactions, with counters and TTLs.
 constexpr std::string_view kKeelTxnPath = "/keel.api.KV/Txn";
 

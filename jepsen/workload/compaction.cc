@@ -2,6 +2,7 @@
 // return the same value, until a compaction removes the revision; after that all reads must fail.
 #include <deque>
 
+#include "api/errors/list.h"
 #include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
@@ -83,7 +84,7 @@ class CompactionWorkload final : public Workload {
                             .mod = is_there ? answer->kvs(0).mod_revision() : 0,
                             .by_key = {}});
             } else if (!context_.server_compacts &&
-                       answer.status().message().find("compacted") != std::string_view::npos) {
+                       HasReason(answer.status(), ApiError::kCompacted)) {
               // The judge knows only this workload's compactions, so it cannot check this reply if
               // the server compacts too.
               answered.value = Value::Keyword("compacted");

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/errors/list.h"
 #include "api/keel/kv.pb.h"
 #include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
@@ -123,8 +124,7 @@ class ExpiryWorkload final : public Workload {
         slot, kKeelTxnPath, MakeExpiryWrite(call),
         [this, slot, call, done](const Result<keel::api::TxnResponse>& reply) mutable {
           const Status status = reply.status();
-          const bool is_gone = !reply.ok() && CertainlyNotDone(status) &&
-                               status.message().find("key not found") != std::string::npos;
+          const bool is_gone = HasReason(status, ApiError::kKeyNotFound);
           if (is_gone) call.value = Value::Keyword("gone");
           recorder_.Answered(slot, call, is_gone ? Status() : status);
           if (reply.ok() && call.f != "overwrite") {

@@ -9,7 +9,7 @@ keel_test(jepsen_report_test SOURCES report/report_test.cc DEPS jepsen_report)
 keel_test(jepsen_parts_test DEPS jepsen_nemesis
           SOURCES nemesis/schedule_test.cc nemesis/majority_test.cc cluster/adaptive_timeout_test.cc cluster/ports_test.cc
                   network/namespace_network_test.cc network/packets_test.cc cluster/shims_test.cc network/network_test.cc
-                  checker/workloads/judges_test.cc workload/padding_test.cc)
+                  checker/workloads/judges_test.cc workload/padding_test.cc workload/client_test.cc)
 # These test programs start themselves as the servers of a fake cluster.
 keel_test(jepsen_cluster_test SOURCES cluster/cluster_test.cc DEPS jepsen_cluster OWN_MAIN)
 keel_test(jepsen_nemesis_test SOURCES nemesis/nemesis_test.cc DEPS jepsen_nemesis OWN_MAIN)

@@ -97,9 +97,9 @@ void Watcher::State::Open() {
     ++streams_;
   }
   // With "hasleader", a member without a leader ends the stream, so the watch moves to another one.
-  stream_ =
-      core_->OpenStream("/etcdserverpb.Watch/Watch", route_, failed_at_, {{"hasleader", "true"}},
-                        std::make_unique<Observer>(shared_from_this(), generation_));
+  stream_ = core_->OpenStream("/etcdserverpb.Watch/Watch", route_, setbacks_.last_at,
+                              {{"hasleader", "true"}},
+                              std::make_unique<Observer>(shared_from_this(), generation_));
   if (stream_.channel == nullptr) return OnFailure(Unavailable("no member to ask"));
   if (route_.kind != Route::Kind::kEndpoint) {
     core_->silence_detector().AddWatch(stream_.endpoint, this, setbacks_.moves,
@@ -135,7 +135,7 @@ void Watcher::State::OnFailure(const Status& status) {
   if (const Status contact = core_->pool().CheckFirstContact(begun_us_, status); !contact.ok()) {
     return End(contact);
   }
-  failed_at_ = stream_.endpoint;
+  setbacks_.last_at = stream_.endpoint;
   const bool may_last = IsAmbiguous(status) || IsTokenRefusal(status);
   if (may_last && ++setbacks_.refusals == kRefusalsMax) return End(status);
   OpenLater();
@@ -151,7 +151,7 @@ void Watcher::State::OpenLater() {
 void Watcher::State::Move() {
   ++setbacks_.moves;
   LeaveStream();
-  failed_at_ = stream_.endpoint;
+  setbacks_.last_at = stream_.endpoint;
   Open();
 }
 
@@ -289,7 +289,6 @@ bool Watcher::State::Deliver(WatchBatch batch) {
 
 void Watcher::State::Advance(Revision next) {
   setbacks_ = {};
-  failed_at_ = nullptr;
   const MutexLock lock(&mutex_);
   next_ = next;
 }

@@ -95,9 +95,9 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
     uint32_t failures = 0;
     uint32_t refusals = 0;  // how many of these failures were not broken connections
     uint32_t moves = 0;     // how often the watch has left a silent member
+    EndpointPool::Endpoint* last_at = nullptr;
   };
   Setbacks setbacks_;
-  EndpointPool::Endpoint* failed_at_ = nullptr;
   std::vector<Event> pieces_;  // events of a revision that is not complete yet
   Revision delivered_;
   size_t arriving_bytes_ = 0;

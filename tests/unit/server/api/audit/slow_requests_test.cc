@@ -8,6 +8,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "tests/support/api/api_cluster.h"
+#include "tests/unit/server/api/keel_txn.h"
 
 namespace keel::api_test {
 namespace {
@@ -133,6 +134,14 @@ TEST(SlowRequests, FastRequestsAreNotLogged) {
   }
   EXPECT_TRUE(slow.lines().empty()) << slow.lines().front();
   EXPECT_EQ(slow.cluster().server(0).services().slow_requests(), 0u);
+}
+
+TEST(SlowRequests, AClaimShowsItsQueue) {
+  SlowCluster slow(2);
+  slow.cluster().Kill(1);
+  EXPECT_FALSE(CallTxn(&slow.cluster(), "success { request_claim { queue: 'mail' } }").status.ok());
+  ASSERT_EQ(slow.lines().size(), 1u);
+  EXPECT_NE(slow.lines().front().find("key=\"mail\""), std::string::npos) << slow.lines().front();
 }
 
 TEST(SlowRequests, APutWithoutALeaderShowsTheWaitForIt) {

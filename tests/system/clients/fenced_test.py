@@ -131,9 +131,9 @@ def test_a_running_client_leaves_its_cluster_when_that_is_fenced(clusters, drive
 
 
 def test_a_write_fails_at_once_while_only_writes_are_fenced(clusters, drivers):
-    """The members still answer the client's discovery, which must not make it forget their refusals."""
+    """A switchover passes through this state, and an interrupted one may stay in it."""
     def write(driver):
-        with driver.connect(*clusters.old_endpoints, **clusters.options) as client:
+        with driver.open(*clusters.old_endpoints, **clusters.options) as client:
             for _ in range(5):
                 with fails("fenced"):
                     client.put(key="k", value="v")

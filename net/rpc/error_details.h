@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "api/errors/errors.h"
 #include "base/status.h"
 #include "net/rpc/http.h"
 #include "net/rpc/metadata.h"
@@ -32,6 +33,11 @@ inline constexpr std::string_view kDetailsType = "keel.api.ErrorDetails";
 [[nodiscard]] std::string ToConnectJson(const Status& failure);
 // Refuses a request before its path is known, so the body is one that Connect's clients can read.
 [[nodiscard]] HttpResponse BodyTooLarge();
+// The server ends the connection after such a failure. The client's address may lead to the other
+// cluster by now, through a load balancer or a DNS name, but only a new connection would get there.
+[[nodiscard]] inline bool AdvisesOtherCluster(const Status& failure) {
+  return failure.details() != nullptr && failure.details()->retry == ErrorRetry::kAtOtherCluster;
+}
 
 // ---- for clients ----
 

@@ -54,6 +54,8 @@ struct HttpResponse {
   std::span<const Metadata::Field> headers;
   // The length of a streamed response, if it is known. The client then notices an early end.
   size_t stream_bytes = 0;
+  // Makes a client of HTTP/1.1 open a new connection for its next request.
+  bool ends_connection = false;
 
   [[nodiscard]] std::string_view text() const { return body.empty() ? shared_body.view() : body; }
 };

@@ -61,7 +61,8 @@ Result<uint64_t> ReadConnectTimeoutUs(const Metadata& headers) {
 HttpResponse ConnectError(const Status& failure) {
   return {.status = failure.code() == Code::kCancelled ? 499 : HttpStatusOf(failure.code()),
           .content_type = kJsonType,
-          .body = ToConnectJson(failure)};
+          .body = ToConnectJson(failure),
+          .ends_connection = AdvisesOtherCluster(failure)};
 }
 
 std::string ConnectEnvelope(std::string_view message) { return Wrap(0, message); }

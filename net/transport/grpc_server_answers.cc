@@ -17,6 +17,8 @@ namespace {
 constexpr size_t kStatusMessageBytesMax = 8 * 1024;
 // The details repeat the message, and Java's gRPC accepts only 8 KiB of trailers.
 constexpr size_t kRepeatedMessageBytesMax = 1536;
+// A client that keeps calling a fenced member must not need a new connection for each call.
+constexpr uint64_t kConnectionLifeUsMin = 500'000;
 constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
     {{":status", "200"}, {"content-type", "application/grpc"}}};
 
@@ -133,6 +135,8 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     return http2_.Reset(stream,
                         may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
   }
+  if (AdvisesOtherCluster(status) && now_us_ >= opened_us_ + kConnectionLifeUsMin)
+    http2_.StartDrain(now_us_);
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
   const std::string details =

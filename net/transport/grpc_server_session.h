@@ -211,6 +211,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // Streams whose handlers called ResumeReads from inside one of their own functions.
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
+  const uint64_t opened_us_ = now_us_;
   uint64_t used_us_ = 0;
   uint64_t received_us_ = 0;  // when the latest input arrived, on the clock of the CallCounts
   uint64_t inflated_bytes_ = 0;

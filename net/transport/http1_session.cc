@@ -222,6 +222,7 @@ void Http1Session::Refuse(int status) {
 
 void Http1Session::Respond(CallId call, HttpResponse response) {
   if (!IsCurrent(call, State::kAnswering)) return;
+  if (response.ends_connection) keep_alive_ = false;
   Format(response, !head_request_);
   EndResponse();
 }

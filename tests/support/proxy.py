@@ -102,11 +102,12 @@ class Proxy:
                 connection.end(resets)
             return len(self.connections)
 
-    def switch_to(self, target):
-        """Closes the open connections, and forwards new ones to `target`."""
+    def switch_to(self, target, keeps_connections=False):
+        """Forwards new connections to `target`. A load balancer or a changed DNS name keeps the open ones."""
         with self._lock:
             self._targets = itertools.cycle([target] if isinstance(target, str) else [one.endpoint for one in target.members])
-            self.disconnect()
+            if not keeps_connections:
+                self.disconnect()
 
     def close(self):
         self.stop_listening()

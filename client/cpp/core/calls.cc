@@ -129,7 +129,7 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
                   .endpoint = endpoint,
                   .sent_us = now_us,
                   .queued_bytes = endpoint->upload_bytes,
-                  .is_last_resort = endpoint->fenced_at_us != 0};
+                  .is_last_resort = pool_.IsLastResort(*endpoint)};
   attempt.id = member_discovery_.StartCall(call->spec.route, endpoint, std::move(options),
                                            std::make_unique<AttemptObserver>(this, *call, attempt));
   call->running.push_back(attempt);
@@ -260,7 +260,7 @@ void Dispatcher::OnAttemptEnd(uint64_t number, uint32_t attempt, Outcome outcome
   if (outcome == Outcome::kFenced) {
     // The token may have come from the fenced cluster.
     call->has_logged_in_again = false;
-    if (ended.is_last_resort && pool_.AreSeedsFencedSince(call->begun_us))
+    if (ended.is_last_resort && pool_.HasNoOtherCluster(call->begun_us))
       outcome = Outcome::kRefused;
   }
   if (call->spec.path != kAuthenticate && login_.IsRefusal(status)) {
@@ -406,12 +406,8 @@ void Dispatcher::GiveUp(Call* call) {
   if (!leaderless.empty()) words += "; these members answer but have no leader: " + leaderless;
   // A full disk or a fence explains the timeout better than that nobody has answered.
   const ErrorKind kind = ErrorKindOf(call->last_refusal);
-  if (kind != ErrorKind::kNoSpace && kind != ErrorKind::kFenced) {
-    const Status timeout = DeadlineExceeded(std::move(words));
-    if (leaderless.empty()) return Fail(call, timeout);
-    const std::string no_leader = DetailsOf(StatusOf(ApiError::kNoLeader)).reason;
-    return Fail(call, WithKind(timeout, ErrorKind::kUnavailable, no_leader));
-  }
+  if (kind != ErrorKind::kNoSpace && kind != ErrorKind::kFenced)
+    return Fail(call, DeadlineExceeded(std::move(words)));
   Fail(call, call->last_refusal.WithContext("still refused after " +
                                             std::to_string(call->spec.timeout_us / 1000) + " ms"));
 }

@@ -295,7 +295,7 @@ Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
   net::CallOptions call{.path = path, .metadata = Credentials()};
   for (const auto& [name, value] : metadata) call.metadata.Add({name, value});
   stream.channel = pool_.ChannelOf(stream.endpoint);
-  stream.is_last_resort = stream.endpoint->fenced_at_us != 0;
+  stream.is_last_resort = pool_.IsLastResort(*stream.endpoint);
   stream.call =
       member_discovery_.StartCall(route, stream.endpoint, std::move(call), std::move(observer));
   return stream;

@@ -93,7 +93,7 @@ struct Stream {
   EndpointPool::Endpoint* endpoint = nullptr;
   net::Channel* channel = nullptr;
   net::ClientCallId call;
-  // The member was known to be fenced, so it serves the stream if it still can.
+  // See EndpointPool::IsLastResort.
   bool is_last_resort = false;
 };
 

@@ -57,10 +57,10 @@ net::ClientCallId MemberDiscovery::StartCall(const Route& route, EndpointPool::E
                                              net::CallOptions options,
                                              std::unique_ptr<net::CallObserver> observer) const {
   net::Channel* const channel = environment_.pool->ChannelOf(to);
-  // A call goes to a member that is known to be fenced only if there is no other, and then it gets
-  // what such a cluster still serves, such as snapshots. No write in a session is among that.
-  const bool accepts_fenced = route.kind == Route::Kind::kEndpoint ||
-                              (to->fenced_at_us != 0 && !options.metadata.Find("keel-session"));
+  // No write in a session is among what a fenced cluster still serves.
+  const bool accepts_fenced =
+      route.kind == Route::Kind::kEndpoint ||
+      (environment_.pool->IsLastResort(*to) && !options.metadata.Find("keel-session"));
   if (!accepts_fenced) options.metadata.Add(kAvoidFenced);
   if (to->seed || route.kind == Route::Kind::kEndpoint) {
     return channel->Start(std::move(options), std::move(observer));
@@ -140,7 +140,7 @@ void MemberDiscovery::Identify(EndpointPool::Endpoint* endpoint, uint64_t cluste
 void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
   const uint64_t now_us = environment_.clock->MonotonicUs();
   net::Metadata metadata = environment_.credentials();
-  metadata.Add(kAvoidFenced);
+  if (environment_.pool->avoids_fenced()) metadata.Add(kAvoidFenced);
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Maintenance/Status",
                   .metadata = std::move(metadata),
@@ -248,8 +248,9 @@ void MemberDiscovery::OnAnswer() {
   if (again_ && has_voter_) return RefreshSoon();
   if (environment_.picks_first && environment_.pool->first() == nullptr) {
     // Rounds are short, so that a frozen member delays nobody for long. If no member has replied,
-    // they may all be slow, and get one longer round.
-    if (second_best_ == nullptr && has_timed_out_ && answer_timeout_us_ < LongTimeoutUs()) {
+    // except fenced ones, they may all be slow, and get one longer round.
+    const bool has_choice = second_best_ != nullptr && second_best_->fenced_at_us == 0;
+    if (!has_choice && has_timed_out_ && answer_timeout_us_ < LongTimeoutUs()) {
       return Round(LongTimeoutUs());
     }
     PickSecondBest();

@@ -234,6 +234,7 @@ void EndpointPool::OnSilent(Endpoint* endpoint, Endpoint* successor) {
 }
 
 void EndpointPool::OnFenced(Endpoint* endpoint) {
+  if (!avoids_fenced()) return;
   endpoint->fenced_at_us = environment_.clock->MonotonicUs();
   if (leader_ == endpoint) leader_ = nullptr;
   ForgetFirstIf(endpoint);

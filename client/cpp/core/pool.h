@@ -119,6 +119,15 @@ class EndpointPool {
   void OnFenced(Endpoint* endpoint);
   // Returns whether every configured endpoint has said so at or after this time.
   [[nodiscard]] bool AreSeedsFencedSince(uint64_t since_us) const;
+  [[nodiscard]] bool avoids_fenced() const { return environment_.options->avoid_fenced; }
+  [[nodiscard]] bool HasNoOtherCluster(uint64_t since_us) const {
+    return !avoids_fenced() || AreSeedsFencedSince(since_us);
+  }
+  // Returns whether a call gets from this member what a fenced cluster still serves, such as a
+  // snapshot. While any configured endpoint is silent, that one may be the living cluster.
+  [[nodiscard]] bool IsLastResort(const Endpoint& endpoint) const {
+    return !avoids_fenced() || (endpoint.fenced_at_us != 0 && AreSeedsFencedSince(1));
+  }
   [[nodiscard]] bool IsUp(const Endpoint& endpoint) const;
 
   // The member that Balance::kPickFirst has picked, or null.

@@ -177,7 +177,7 @@ void Watcher::State::OnStreamDone(const Status& status, bool never_sent) {
 void Watcher::State::OnRefusal(const Status& status) {
   const bool has_no_other_cluster =
       route_.kind == Route::Kind::kEndpoint ||
-      (stream_.is_last_resort && core_->pool().AreSeedsFencedSince(begun_us_));
+      (stream_.is_last_resort && core_->pool().HasNoOtherCluster(begun_us_));
   const bool is_final = AdvisesRetry(status, ErrorRetry::kNever) ||
                         (IsTokenRefusal(status) && !core_->login().IsRefusal(status)) ||
                         (AdvisesRetry(status, ErrorRetry::kAtOtherCluster) && has_no_other_cluster);

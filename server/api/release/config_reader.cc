@@ -59,7 +59,6 @@ ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
          state_.release = ParseRecord<releases::Release>(value);
          if (!state_.release.has_value()) return Status();
          adoption_.emplace(state_.prefix, *state_.release);
-         state_.unhealthy_before = state_.release->unhealthy_before;
          for (const auto& target : state_.release->targets) widened_.targets.push_back(target);
          return Status();
        }});
@@ -116,15 +115,30 @@ Status ConfigReader::CountReport(const Entry& entry, std::string_view value) {
   ++state_.instances;
   if (options_.target.has_value() && widened_.Chooses(state_.prefix, report->instance)) {
     ++state_.chosen_with_target;
-    if (report->is_unhealthy && state_.unhealthy_before.size() < kUnhealthyBeforeMax &&
-        !(state_.release.has_value() && state_.release->Chooses(state_.prefix, report->instance)))
-      state_.unhealthy_before.insert(report->instance.HashName());
+    if (report->is_unhealthy && state_.newly_chosen_unhealthy.size() < kUnhealthyBeforeMax &&
+        !(state_.release.has_value() && state_.release->Chooses(state_.prefix, report->instance))) {
+      const Result<std::string> version = FindEarlierSickness(entry, *report);
+      if (!version.ok()) return ReadFailure(version.status());
+      state_.newly_chosen_unhealthy.emplace(report->instance.HashName(), *version);
+    }
   }
   if (!adoption_.has_value()) return {};
   const Result<bool> is_settled = IsSettled(entry.create);
   if (!is_settled.ok()) return ReadFailure(is_settled.status());
   adoption_->Add(*report, *is_settled);
   return {};
+}
+
+Result<std::string> ConfigReader::FindEarlierSickness(
+    const Entry& entry, const releases::InstanceReport& report) const {
+  // The instance may not have left an aborted candidate yet.
+  if (report.version != state_.promoted.version) return report.version;
+  const Revision before(entry.mod.value() - 1);
+  if (view_.CheckRevision(before) != kv::KvError::kNone) return std::string();
+  KEEL_ASSIGN_OR_RETURN(const auto key, view_.Get(entry.key, before));
+  if (!key.has_value()) return std::string();
+  const auto earlier = ParseRecord<releases::InstanceReport>(key->value);
+  return earlier.has_value() && earlier->is_unhealthy ? earlier->version : std::string();
 }
 
 Result<bool> ConfigReader::IsSettled(Revision created) const {

@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,8 +47,9 @@ struct ConfigState {
 
   uint64_t instances = 0;
   uint64_t chosen_with_target = 0;
-  // Those of the release, and the unhealthy instances that only the new target chooses.
-  std::set<std::string> unhealthy_before;
+  // The unhealthy instances that only the new target chooses, by the hashes of their names. Each
+  // has the version that it ran before, if it was unhealthy with that one too.
+  std::map<std::string, std::string> newly_chosen_unhealthy;
   std::optional<api::ReleaseAdoption> adoption;
 };
 
@@ -97,6 +98,9 @@ class ConfigReader {
   void AddConfig(Need need, const std::string& prefix, StoredConfig* config);
   [[nodiscard]] Status CountReport(const Entry& entry, std::string_view value);
   [[nodiscard]] Result<bool> IsSettled(Revision created) const;
+  // Returns the other version with which an unhealthy instance was unhealthy too, or nothing.
+  [[nodiscard]] Result<std::string> FindEarlierSickness(
+      const Entry& entry, const releases::InstanceReport& report) const;
 
   const kv::ReadView& view_;
   const Options options_;

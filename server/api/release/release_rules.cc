@@ -90,7 +90,6 @@ std::string MakePromotionNote(const releases::Release& release, const std::strin
 }
 
 // ---- rules ----
-// The console translates these messages, and finds each by some of its words.
 
 Status CheckSeen(const StepRequest& request, Revision written) {
   const auto seen = static_cast<uint64_t>(request.seen_revision());
@@ -246,7 +245,11 @@ class StepPlanner {
     std::erase_if(release.targets, [&](const Target& old) { return Includes(target, old); });
     release.targets.push_back(target);
     release.chosen = state_.chosen_with_target;
-    release.unhealthy_before = state_.unhealthy_before;
+    for (const auto& [hash, sick_with] : state_.newly_chosen_unhealthy) {
+      // Otherwise a pipeline that repeats an aborted release would promote the same candidate.
+      if (sick_with != release.version && release.unhealthy_before.size() < kUnhealthyBeforeMax)
+        release.unhealthy_before.insert(hash);
+    }
     WriteTargets(release, plan_.response.mutable_targets());
     plan_.response.set_chosen(static_cast<int64_t>(release.chosen));
     return PutRecord(releases::ReleaseKey(state_.prefix), release, &txn_);

@@ -145,7 +145,10 @@ Status TooManyRequests(const std::string& reason) {
   return StatusOf(ApiError::kTooManyRequests, ": " + reason);
 }
 
-Status Unmapped(const Status& failure) { return Unknown(std::string(failure.message())); }
+Status Unmapped(const Status& failure) {
+  const Status unknown = Unknown(std::string(failure.message()));
+  return failure.details() == nullptr ? unknown : WithDetails(unknown, *failure.details());
+}
 
 Status ReadFailure(const Status& failure) {
   if (failure.code() != Code::kDataLoss) return Unmapped(failure);

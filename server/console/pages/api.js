@@ -84,7 +84,6 @@ async function post(path, requests, signal, note) {
     const request = { method: 'POST', headers, body, signal: signal ?? AbortSignal.timeout(TIMEOUTS_MS[path] ?? TIMEOUTS_MS.other) };
     const response = await fetch(new URL(path, GATEWAY), request).catch(noReply(path, signal));
     if (response.ok) return response;
-    if (response.status === 413) throw new Error(explain('', { reason: 'RequestTooLarge' }));
     if (response.status === 404 && !response.headers.get('content-type')?.includes('json')) {
       throw new Error(t('This member does not support this yet. Upgrade it.'));
     }

@@ -327,8 +327,8 @@ Result<bool> MemberFiles::ReadForceMark(FileSystem* files, const std::string& di
   if (refusal->empty()) return true;
   return FailedPrecondition(
       "--force-new-cluster was refused, because " + *refusal +
-      ". To force a new cluster all the same, stop all other members for good, "
-      "delete " +
+      ". Remove the flag to start as usual. To force a new cluster all the same, stop all other "
+      "members for good, delete " +
       member.PathOf("forced") + ", and start again");
 }
 

@@ -93,9 +93,8 @@ Status CheckClusterIsLost(const SurvivingMember& self, const node::ConfigAndMemb
     }
     for (const auto& config : configs) {
       if (names.empty() || !IncludesMajority(running, *config)) continue;
-      return FailedPrecondition(
-          "a majority of the cluster answered (" + Join(names, ", ") +
-          " and this member). Remove the flag, and the member takes part again");
+      return FailedPrecondition("a majority of the cluster answered (" + Join(names, ", ") +
+                                " and this member)");
     }
   }
   return {};

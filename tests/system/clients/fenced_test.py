@@ -11,7 +11,7 @@ from tests.support.cluster import CHEAP_PASSWORDS, ENVIRONMENT, PATIENT_CLIENT, 
 from tests.support.proxy import Proxy
 from tests.support.settings import program_path
 from tests.system.clients.direct import FENCE_NONE, FENCE_READS_AND_WRITES, FENCE_WRITES, Gateway
-from tests.system.clients.drivers import fails, for_each, new_name
+from tests.system.clients.drivers import REPLY_TIMEOUT_S, CallError, fails, for_each, new_name
 from tests.system.clients.live.permissions_test import add_user
 
 # No test waits this long, so a library that retries until its timeout fails the test.
@@ -128,6 +128,86 @@ def test_a_running_client_leaves_its_cluster_when_that_is_fenced(clusters, drive
         clusters.fence()
         proxy.listen()
         for_each(drivers, move_on)
+
+
+def test_a_running_client_follows_its_load_balancer_to_the_living_cluster(clusters, drivers):
+    def start(driver):
+        client = stack.enter_context(driver.open(proxy.endpoint, **clusters.options))
+        client.put(key="k", value="old")
+        return client
+
+    def move_on(driver):
+        def is_written():
+            try:
+                return clients[driver.name].put(key=key, value="new")
+            except CallError as error:
+                assert error.kind == "fenced", error
+
+        key = new_name()
+        wait_for("the client has reconnected", is_written, REPLY_TIMEOUT_S)
+        assert clusters.gateway.read(key) == b"new"
+
+    with Proxy(clusters.old) as proxy, contextlib.ExitStack() as stack:
+        clients = for_each(drivers, start)
+        clusters.fence()
+        proxy.switch_to(clusters.living, keeps_connections=True)
+        for_each(drivers, move_on)
+
+
+def test_keelctl_changes_no_fenced_cluster_while_the_living_one_is_away(clusters):
+    clusters.fence()
+    with Proxy(clusters.living) as proxy:
+        proxy.stop_listening()
+        endpoints = [*clusters.old.members, proxy]
+        for words in (["settings", "set", "read-only", "1"], ["get", "k", "--consistency=s"], ["member", "list"]):
+            done = clusters.keelctl(endpoints, *words, "--command-timeout=1s")
+            assert done.returncode != 0 and done.stdout == "", done
+        # This command is about the fenced cluster, and the silent endpoint may be one of its members.
+        done = clusters.keelctl(endpoints, "switchover", "undo")
+        assert done.returncode == 0, done.stderr
+
+
+def test_keelctl_saves_a_snapshot_of_a_fenced_member(clusters, tmp_path):
+    clusters.fence()
+    done = clusters.keelctl(clusters.old.members[:1], "snapshot", "save", f"{tmp_path}/saved")
+    assert done.returncode == 0, done.stderr
+
+
+def test_a_client_with_a_dead_endpoint_names_the_fence_and_returns_when_it_is_undone(clusters, drivers):
+    def start(driver):
+        client = stack.enter_context(driver.open(*clusters.old_endpoints, dead.endpoint, **{**clusters.options, "timeout_ms": 3000}))
+        with fails("fenced"):
+            client.put(key="k", value="v")
+        return client
+
+    def write(driver):
+        with contextlib.suppress(CallError):
+            return clients[driver.name].put(key="k", value="v")
+
+    clusters.fence()
+    with Proxy(clusters.living) as dead, contextlib.ExitStack() as stack:
+        dead.stop_listening()
+        clients = for_each(drivers, start)
+        clusters.undo_fence()
+        for_each(drivers, lambda driver: wait_for("the client writes again", lambda: write(driver), REPLY_TIMEOUT_S))
+
+
+def test_a_client_passes_over_an_old_member_that_is_alone_and_therefore_not_fenced(clusters, drivers):
+    """That member refuses the token of the living cluster."""
+    def use(driver):
+        for endpoints in itertools.permutations([clusters.old_endpoints[0], clusters.gateway.endpoint]):
+            for _ in range(3):
+                with driver.open(*endpoints, **clusters.options) as client:
+                    client.put(key=(key := new_name()), value="v")
+                    assert clusters.gateway.read(key) == b"v"
+
+    clusters.old.members[1].stop()
+    try:
+        wait_for("the member has lost its leader", lambda: clusters.old.members[0].metric("etcd_server_has_leader") == 0)
+        for_each(drivers, use)
+    finally:
+        clusters.old.members[1].start()
+        clusters.old.wait_healthy()
 
 
 def test_a_write_fails_at_once_while_only_writes_are_fenced(clusters, drivers):

@@ -66,6 +66,7 @@ keel::Options ToClientOptions(const CallsOptions& options) {
   out.keepalive_timeout = ToMilliseconds(options.keepalive_timeout_us);
   // The advertised addresses of the members may be unreachable from this machine.
   out.discover = false;
+  out.avoid_fenced = options.avoid_fenced;
   return out;
 }
 

@@ -40,7 +40,8 @@ struct CallsOptions {
   std::string password;
   // Keel's own transactions go through a session, so they are repeated after a failure.
   bool exactly_once = false;
-  std::string note;  // for the history
+  bool avoid_fenced = true;  // see keel::Options
+  std::string note;          // for the history
 };
 
 inline constexpr std::string_view kBadEndpoint = "BadEndpoint";

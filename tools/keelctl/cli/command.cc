@@ -158,11 +158,10 @@ ExitCode CommandContext::Fail(const Status& status) const {
   }
   std::string words = DescribeFailure(status);
   if (status.code() == Code::kDeadlineExceeded) {
-    words += ": no reply in time";
+    // The message names the last failure, such as a wrong CA, and the members without a leader.
     const Status timeout = keel::IsOutcomeUnknown(status) ? DetailsOf(status).cause : status;
-    // The message of such a timeout names the members that answer without a leader.
-    if (HasReason(timeout, ApiError::kNoLeader)) words += "; " + std::string(timeout.message());
-    words += " (run keelctl doctor to find out why)";
+    words += ": no reply in time; " + std::string(timeout.message()) +
+             " (run keelctl doctor to find out why)";
     if (keel::IsOutcomeUnknown(status)) {
       words +=
           "; the command may still take effect, and long work needs a longer --command-timeout";

@@ -105,6 +105,9 @@ struct Options {
   // Also uses members that `endpoints` does not name. If this is off, the client contacts only the
   // named ones.
   bool discover = true;
+  // Leaves the members of a fenced cluster for the other endpoints. Turn it off only in a tool that
+  // must work on such a cluster even while some of its members are down.
+  bool avoid_fenced = true;
   // Keeps locks and elections at NAME/LEASE instead of under __keel/locks/, to share them with
   // etcd's clients. No other key may then begin with NAME/.
   bool etcd_locks = false;

@@ -77,6 +77,24 @@ TEST_P(Fenced, EndpointsDoNotEndAWriteWhileAnotherOneIsDown) {
   EXPECT_EQ(put.get(), Status());
 }
 
+TEST_P(Fenced, EndpointsServeNoReadWhileAnotherOneIsDownUnlessTheClientWantsThat) {
+  members_.SetDown(2, true);
+  Options options = ClientOptions();
+  const Client client(options);
+  std::future<Status> get = std::async([&] { return client.Get("k").status(); });
+  while (members_.RequestsTo(kRangePath).size() < 5) {
+    ASSERT_EQ(get.wait_for(Milliseconds(1)), std::future_status::timeout) << get.get();
+  }
+
+  options.avoid_fenced = false;
+  const Client tool(options);
+  EXPECT_EQ(tool.Get("k").status(), Status());
+  EXPECT_EQ(ErrorKindOf(tool.Put("k", "v").status()), ErrorKind::kFenced);
+
+  members_.SetDown(2, false);
+  EXPECT_EQ(get.get(), Status());
+}
+
 INSTANTIATE_TEST_SUITE_P(Balances, Fenced,
                          testing::Values(Balance::kRoundRobin, Balance::kPickFirst));
 

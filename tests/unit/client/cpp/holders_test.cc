@@ -229,7 +229,7 @@ TEST_F(Holders, ObserversGetALeaderWhoseKeyIsOlderThanTheLastProclamation) {
       Leading("alice again", 10, 12),
       Leading("alice again", 10, 12),
       Leading("bob", 11, 11),
-      {.status = PermissionDenied("no more leaders")}};
+      {.status = StatusOf(ApiError::kPermissionDenied)}};
   members_.Serve("/etcdserverpb.KV/Range", [&](const ReceivedRequest& /*heard*/) {
     const FakeMembers::Answer answer = answers.front();
     answers.pop_front();

@@ -83,7 +83,7 @@ TEST_F(ServerSessionTest, ServesPagesOverHttp2) {
   EXPECT_EQ(bodies[3], "some text");
   EXPECT_EQ(bodies[5], "");
   EXPECT_EQ(bodies[7], "not found\n");
-  EXPECT_EQ(bodies[9], "the body is too large\n");
+  EXPECT_NE(bodies[9].find("request is too large"), std::string::npos) << bodies[9];
 }
 
 TEST_F(ServerSessionTest, RefusesAnUnknownHostOverHttp2) {

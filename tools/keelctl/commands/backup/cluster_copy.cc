@@ -25,6 +25,7 @@ CallsOptions SourceOptions(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   CallsOptions options = TargetOptions(context);
   options.endpoints = Split(flags.Text("from"), ',');
+  options.avoid_fenced = false;  // a switchover fences the source, and then finishes the copy
   if (flags.IsSet("from-cacert") || flags.IsSet("from-cert") || flags.IsSet("from-key")) {
     options.tls = {.certificate_file = flags.Text("from-cert"),
                    .key_file = flags.Text("from-key"),

@@ -123,16 +123,15 @@ ExitCode RunSnapshotSave(CommandContext& context) {
   auto file = CreateSnapshotFile(path);
   if (!file.ok()) return context.Fail(ExitCode::kIo, file.status().message());
   SnapshotSaver saving(*std::move(file), {.key = *key, .clock = &clock});
-  std::optional<Calls> chosen;
+  CallsOptions options = context.calls().options();
   if (context.endpoints().size() > 1) {
     const Result<std::string> endpoint = FindCurrentMember(context);
     if (!endpoint.ok()) return context.Fail(ExitCode::kError, endpoint.status().message());
     context.terminal().Note("saving from " + *endpoint);
-    CallsOptions options = context.calls().options();
     options.endpoints = {*endpoint};
-    chosen.emplace(std::move(options));
   }
-  Calls& calls = chosen.has_value() ? *chosen : context.calls();
+  options.avoid_fenced = false;  // it may have writes that the living cluster lacks
+  Calls calls(std::move(options));
   // This applies to this thread and the threads that it starts. A failure is harmless.
   (void)!nice(kNiceness);
   const Status status = ReceiveSnapshot({.calls = &calls,

@@ -28,7 +28,10 @@ ExitCode RunSwitchoverConfirm(CommandContext& context) {
 }
 
 ExitCode RunSwitchoverUndo(CommandContext& context) {
-  const auto before = context.calls().Any<api::StandbyResponse>(
+  CallsOptions options = context.calls().options();
+  options.avoid_fenced = false;
+  Calls source(options);
+  const auto before = source.Any<api::StandbyResponse>(
       method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
   if (before.status().code() == Code::kUnimplemented) {
     return context.Fail(ExitCode::kError, "this cluster is etcd: run `keelctl alarm disarm`");
@@ -38,7 +41,7 @@ ExitCode RunSwitchoverUndo(CommandContext& context) {
     return context.Fail(ExitCode::kError,
                         "this cluster is not fenced: run the command at the source");
   }
-  const auto lifted = SetFence(context.calls(), api::FENCE_NONE, 0);
+  const auto lifted = SetFence(source, api::FENCE_NONE, 0);
   if (!lifted.ok()) return context.Fail(lifted.status());
   context.Out(
       "The fence is lifted. This cluster serves clients again; make sure that the cluster " +

@@ -173,6 +173,22 @@ TEST_F(ReleaseTest, AnInstanceThatWasUnhealthyBeforeBlocksNoCandidateAlsoAfterAR
   EXPECT_EQ(Take("step: PROMOTE"), Status());
 }
 
+TEST_F(ReleaseTest, AnInstanceThatACandidateHasMadeUnhealthyObjectsWhenItIsReleasedAgain) {
+  ASSERT_TRUE(cluster_.Put("shop/limit", "5").status.ok());
+  ReportHealth({.name = "a", .limit = "5", .is_unhealthy = false});
+  for (const bool has_left_candidate : {true, false, true}) {
+    ASSERT_EQ(Take(kStartRelease), Status());
+    ReportHealth({.name = "a"});
+    EXPECT_EQ(DescribeAdoption().unhealthy(), 1);
+    ASSERT_EQ(Take("step: ABORT"), Status());
+    if (has_left_candidate) ReportHealth({.name = "a", .limit = "5"});
+  }
+  ASSERT_EQ(Take("step: START target { percent: 100 } values { name: 'limit' value: '7' }"),
+            Status());
+  ReportHealth({.name = "a", .limit = "7"});
+  EXPECT_EQ(Take("step: PROMOTE"), Status());
+}
+
 TEST_F(ReleaseTest, AnInstanceThatStartsUnhealthyOnTheCandidateObjects) {
   for (const char* name : {"a", "b", "c"}) ReportHealth({.name = name, .is_unhealthy = false});
   ASSERT_TRUE(Take(kStartRelease).ok());

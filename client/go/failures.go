@@ -43,7 +43,12 @@ func (f *failures) add(a *attempt) error {
 
 // memberToAvoid returns the member at which the next attempt would probably fail too, or nil.
 func (f *failures) memberToAvoid() *member {
-	if f.last == nil || f.last.concernsLoginOrSession() {
+	if f.last == nil {
+		return nil
+	}
+	// A member that refuses a new token too may be left over from an older cluster.
+	refusesNewToken := f.last.retry == retryAfterLogin && f.setbacks > 1
+	if f.last.concernsLoginOrSession() && !refusesNewToken {
 		return nil
 	}
 	return f.last.member

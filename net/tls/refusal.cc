@@ -27,9 +27,12 @@ bool IsHttp(std::string_view first_bytes) {
 std::string EncodeRefusal(const Refusal& refusal, std::string_view first_bytes) {
   const std::string reason(refusal.reason.substr(0, kReasonBytesMax));
   if (!first_bytes.starts_with(kHttp2Start)) {
-    const bool is_temporary = refusal.kind == Refusal::Kind::kNotReady;
-    return std::string("HTTP/1.1 ") +
-           (is_temporary ? "503 Service Unavailable" : "400 Bad Request") +
+    // A program can tell the kinds apart by the status.
+    const char* status = "400 Bad Request";
+    if (refusal.kind == Refusal::Kind::kNotReady) status = "503 Service Unavailable";
+    if (refusal.kind == Refusal::Kind::kNeedsTls)
+      status = "426 Upgrade Required\r\nUpgrade: TLS/1.2";
+    return std::string("HTTP/1.1 ") + status +
            "\r\nContent-Type: text/plain\r\nContent-Length: " + std::to_string(reason.size() + 1) +
            "\r\nConnection: close\r\n\r\n" + reason + '\n';
   }

@@ -315,7 +315,7 @@ class Client(TableCalls):
             labels: The labels by which releases choose; by default KEEL_LABELS.
             cache_directory: The place for a copy on the disk; by default KEEL_CACHE_DIRECTORY.
             allow_empty: Whether to accept a prefix without keys.
-            is_healthy: Called every few seconds. A release stops if its candidate makes it false.
+            is_healthy: Returns True or False. A release stops if its candidate makes it false.
         """
         job = ConfigJob(
             self._store,

@@ -16,7 +16,19 @@ from ._errors import InvalidArgumentError, WaitTimeoutError
 from ._settings import Duration, to_wait
 from ._steps import EXTEND, FAIL, FINISH, make_enqueue, make_insert, make_settle, make_update
 from ._store import Store
-from ._tables import Fields, Id, Index, Page, Query, Queue, Table, Task, UpdatedRow, to_names
+from ._tables import (
+    Fields,
+    Id,
+    Index,
+    Page,
+    Query,
+    Queue,
+    Table,
+    Task,
+    UpdatedRow,
+    list_ids,
+    to_names,
+)
 from ._transact import AsyncTransaction, Transaction, refuse_coroutine, transact
 from ._worker import AsyncWorkers, Workers, WorkLoop, claim
 from ._workspace import Workspace
@@ -118,7 +130,7 @@ class TableCalls:
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
     ) -> list[T | None]:
         """Returns the row or None for each id, all at one revision."""
-        ids = list(ids)
+        ids = list_ids(ids)
         return run_blocking(transact(self._store, lambda each: each.get_rows(table, ids), timeout))
 
     def delete_row(self, table: Table[Any], id: Id, *, timeout: Duration | None = None) -> bool:
@@ -296,7 +308,7 @@ class AsyncTableCalls:
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
     ) -> list[T | None]:
         """Returns the row or None for each id, all at one revision."""
-        ids = list(ids)
+        ids = list_ids(ids)
         return await transact(self._store, lambda each: each.get_rows(table, ids), timeout)
 
     async def delete_row(

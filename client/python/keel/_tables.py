@@ -108,7 +108,7 @@ class Table(Generic[T]):
 
     def by_ids(self, ids: Iterable[Id]) -> RowRead[list[T | None]]:
         """Names rows for `Transaction.read`, which returns a list with each row or None."""
-        return RowRead(self, list(ids), is_list=True)
+        return RowRead(self, list_ids(ids), is_list=True)
 
     def where(self, /, **equal: object) -> Query[T]:
         """Selects the rows that have these values in the first fields of an index.
@@ -146,6 +146,12 @@ class Table(Generic[T]):
             return Row(id, decode(key, data, self.type))
         except DecodeError as error:
             return _UnreadableRow(id, f"the row {id!r} of the table {self.name!r}", error.__cause__)
+
+
+def list_ids(ids: Iterable[Id]) -> list[Id]:
+    if isinstance(ids, (str, bytes)):
+        raise InvalidArgumentError(f"invalid ids {ids!r}: want a list of ids")
+    return list(ids)
 
 
 class RowRead(Generic[T]):

@@ -153,6 +153,8 @@ class Workspace:
         return result.rows[0].create_revision if result.rows else 0
 
     async def read_rows(self, reads: Sequence[RowRead[Any]]) -> tuple[Any, ...]:
+        if not all(isinstance(read, RowRead) for read in reads):
+            raise InvalidArgumentError("each argument of read must come from by_id or by_ids")
         gets = [make_get_row(read._table, id) for read in reads for id in read._ids]
         results = iter(await self.read(gets))
 

@@ -106,6 +106,12 @@ def test_closing_a_client_removes_its_keys_and_ends_its_threads(member, client):
     )
 
 
+def test_a_health_function_that_returns_nothing_is_named_in_a_warning(client, caplog):
+    with client.register("s", "a:1", is_healthy=lambda: None):
+        wait_for("the library warns", lambda: "return True or False" in caplog.text)
+        assert not list_keys(client, "services/s/")
+
+
 def test_two_registrations_of_one_address_do_not_compete(client):
     with client.register("s", "a:1"):
         with client.watch("services/s/a:1") as watch:

@@ -33,6 +33,15 @@ def orders(client):
     return table
 
 
+def test_a_text_is_no_list_of_ids_and_a_query_is_no_read(client, orders):
+    with pytest.raises(keel.InvalidArgumentError, match="list of ids"):
+        client.get_rows(orders, "tea")
+    with pytest.raises(keel.InvalidArgumentError, match="list of ids"):
+        orders.by_ids("tea")
+    with pytest.raises(keel.InvalidArgumentError, match="by_id"):
+        client.transact(lambda txn: txn.read(orders.where(user="ann")))
+
+
 def test_rows_are_inserted_read_updated_and_deleted(client, orders):
     assert client.insert(orders, Order("ann", BIG)) == 1
     client.insert(orders, Order("bob", 5, "r"), id="b", ttl=3600)

@@ -47,3 +47,8 @@ def test_a_request_of_any_size_that_is_too_large_is_refused_as_such(keeld, clien
 def test_tls_to_a_plain_port_is_named(member, settings):
     with pytest.raises(keel.TlsError, match="does not speak TLS"):
         keel.Client(member.endpoint, tls=settings).get("a")
+
+
+def test_plain_text_to_a_port_with_tls_is_named(keeld):
+    with TlsCluster(keeld, nodes=1) as cluster, pytest.raises(keel.TlsError, match="needs TLS"):
+        keel.Client(cluster.members[0].endpoint.removeprefix("https://")).get("a")

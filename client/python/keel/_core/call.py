@@ -240,6 +240,8 @@ class Call:
         ):
             message += f"; these members answer but have no leader: {leaderless}"
         refusal = self._last_refusal if self._chore is None else cluster.last_refusal
+        # Discovery may have met the fence first, and so have kept the call away from it.
+        refusal = refusal or cluster.members.find_fence(self._began, everywhere=False)
         if refusal is None or refusal.retry not in _EXPLAINS_TIMEOUT:
             return UnavailableError(message)
         return refusal.to_error(message)

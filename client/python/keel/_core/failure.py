@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from http import HTTPStatus
 from typing import Any
 
 from .. import _errors as errors
@@ -112,6 +113,9 @@ def explain_response(address: Address, status: int, body: bytes) -> Failure:
             _CODE_BY_HTTP_STATUS.get(status, "unknown"),
             f"HTTP status {status}: {text:.300}",
         )
+    if status == HTTPStatus.UPGRADE_REQUIRED:
+        needs_tls = errors.TlsError(f"{address} needs TLS: use https:// and give its CA ({text})")
+        return Failure("unavailable", str(needs_tls), diagnosis=needs_tls)
     if code != "unimplemented":
         return Failure(code, text)
     diagnosis = errors.UnsupportedError(

@@ -27,7 +27,7 @@ class Member:
         self.cluster_id = 0
         self.is_learner = False
         self.is_silent = False
-        self.fenced_at = -math.inf  # when it has last refused as fenced, if no success has followed
+        self.fenced_at = -math.inf  # when it has last refused as fenced, unless it has answered since
         self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
         self.round_trip_s = 0.0
         self.failures = 0
@@ -98,10 +98,10 @@ class Members:
         member.fenced_at, self._fence = time.monotonic(), refusal
         self.forget_leader(member)
 
-    def find_fence(self, since: float) -> Failure | None:
-        """Returns the refusal if every seed has refused as fenced since that time."""
-        is_fenced = all(each.fenced_at >= since for each in self.all if each.is_seed)
-        return self._fence if is_fenced else None
+    def find_fence(self, since: float, everywhere: bool = True) -> Failure | None:
+        """Returns the refusal if every seed, or else any, has refused as fenced since that time."""
+        are_fenced = [each.fenced_at >= since for each in self.all if each.is_seed]
+        return self._fence if (all if everywhere else any)(are_fenced) else None
 
     def _find_leader(self) -> None:
         now = time.monotonic()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from typing import Any
 
@@ -50,6 +51,8 @@ class Sender:
             if idle_s < TICK_S:
                 member.round_trip_s = min(member.round_trip_s or took_s, took_s)
             return method.reply.FromString(attempt.reply), took_s
+        if failure.is_from_member and failure.retry is not Retry.AT_OTHER_CLUSTER:
+            member.fenced_at = -math.inf  # A fenced member would have said that first.
         if failure.retry is Retry.AFTER_LOGIN:
             # Only a token that has expired is renewed here; a call reports a failed first login.
             # A member of another cluster would refuse every token.

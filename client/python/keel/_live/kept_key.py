@@ -81,6 +81,8 @@ class KeptKey:
         call = self._health_call = asyncio.create_task(self._health.call())
         await asyncio.wait([call], timeout=_HEALTH_TIMEOUT_S)
         result, error = call.result() if call.done() else Outcome(error=TimeoutError("it hangs"))
+        if result is None and error is None:
+            error = TypeError("it has returned None, which counts as false: return True or False")
         if error is not None and not self._has_warned:
             log.warning("is_healthy of %s has failed", self._job.subject, exc_info=error)
         self._has_warned = error is not None

@@ -63,7 +63,7 @@ class AcceptorTest : public testing::Test {
 TEST_F(AcceptorTest, TellsClientsWithoutTlsWhatToDo) {
   Start();
   const auto http1 = Say("GET /health HTTP/1.1\r\n\r\n");
-  EXPECT_THAT(Hear(http1.get()), StartsWith("HTTP/1.1 400 Bad Request"));
+  EXPECT_THAT(Hear(http1.get()), StartsWith("HTTP/1.1 426 Upgrade Required"));
   const auto http2 = Say("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
   const std::string answer = Hear(http2.get());
   EXPECT_THAT(answer, EndsWith("this port speaks TLS: use https://"));

@@ -400,6 +400,9 @@ void Dispatcher::GiveUp(Call* call) {
   // A member without a leader may hold a request until the call times out.
   std::string leaderless;
   for (const auto& endpoint : pool_.endpoints()) {
+    // Discovery may have met the fence first, and so have kept the call away from it.
+    if (call->last_refusal.ok() && endpoint->fenced_at_us > call->begun_us)
+      call->last_refusal = StatusOf(ApiError::kFenced);
     if (endpoint->leaderless_at_us <= call->begun_us) continue;
     leaderless += (leaderless.empty() ? "" : ",") + endpoint->name;
   }

@@ -216,9 +216,13 @@ TEST_F(ReleaseTest, TheHealthOfAnInstanceCountsFromTheStepThatChoosesIt) {
 }
 
 TEST_F(ReleaseTest, AReleaseRemembersALimitedNumberOfUnhealthyInstances) {
-  for (size_t i = 0; i <= server_api::kUnhealthyBeforeMax; ++i)
-    ReportHealth({.name = std::string(100, 'x') + std::to_string(i)});
+  const auto report_all = [this](const std::string& limit) {
+    for (size_t i = 0; i <= server_api::kUnhealthyBeforeMax; ++i)
+      ReportHealth({.name = std::string(100, 'x') + std::to_string(i), .limit = limit});
+  };
+  report_all("5");
   ASSERT_EQ(Take(kStartRelease), Status());
+  report_all("6");
   EXPECT_EQ(DescribeAdoption().unhealthy(), 1);
 }
 

@@ -88,6 +88,8 @@ async function post(path, requests, signal, note) {
       throw new Error(t('This member does not support this yet. Upgrade it.'));
     }
     const failure = await response.json().catch(() => ({ message: `HTTP ${response.status}` }));
+    // A member refuses a huge body before it knows the path, so these details are in Connect's format.
+    if (response.status === 413 && failure.details) throw new Error(explain('', { reason: 'RequestTooLarge' }));
     if (profile || !needsLogin(failure)) throw toError(path, failure);
     if (token === session.token) await session.askForLogin();
   }

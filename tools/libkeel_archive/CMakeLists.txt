@@ -5,7 +5,7 @@ keel_library(archive_history DEPS keel_client base_fs backup_s3 restore)
 # code shares the messages and the Asio of this tree, so the library has its own copy of libkeel.
 include(GNUInstallDirs)
 set(parts archive_history restore encryption node backup backup_s3 raft wal kv base_crypto base_fs base_process peer_api
-          keel_client releases net net_tls base api grpc_api)
+          keel_client releases net net_tls base errors api errors_api grpc_api)
 list(TRANSFORM parts REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>" OUTPUT_VARIABLE objects)
 add_library(keel_archive STATIC ${objects})
 set_target_properties(keel_archive PROPERTIES LINKER_LANGUAGE CXX)

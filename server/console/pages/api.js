@@ -56,7 +56,8 @@ const EXPLANATIONS = [
 // Returns a message of the server in the page's words and language. The second argument is a
 // keel.api.ErrorDetails.
 export const explain = (message, { reason, explanation } = {}) =>
-  EXPLANATIONS.find(([reasons]) => reasons.includes(reason))?.[1] ?? [message.replace('etcdserver: ', ''), explanation].filter(Boolean).join(': ');
+  EXPLANATIONS.find(([reasons]) => reasons.includes(reason))?.[1] ??
+  [message.replace('etcdserver: ', ''), explanation].filter(Boolean).join(': ');
 
 // A failure without details, such as a proxy's, never proves that a write had no effect.
 function describeFailure(path, { message = '', details: [details = {}] = [] }) {

@@ -63,7 +63,11 @@ const reportsOf = memoize((kvs, prefix) =>
 
 const toChange = ({ name, before, after }) => ({ name: fromBase64(name), before: before && atob(before), after: after && atob(after) });
 const toRelease = (json) =>
-  json && { ...json, changes: (json.changes ?? []).map(toChange), problem: json.problem && explain(json.problem, { reason: json.problem_reason }) };
+  json && {
+    ...json,
+    changes: (json.changes ?? []).map(toChange),
+    problem: json.problem && explain(json.problem, { reason: json.problem_reason }),
+  };
 
 const OBJECTIONS = {
   REJECTED: (count) => t('Instances that have rejected the candidate: {count}', { count }),

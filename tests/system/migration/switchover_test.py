@@ -88,7 +88,7 @@ def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(cluster):
         wait_for("it serves", lambda one=member: FENCED in failure_of(lambda: Client(one).watch(0).__enter__()))
         check_fenced(member, holder)
     assert findings(source, 1) == ["fenced"]
-    assert source.members[0].name in keelctl("status", f"--endpoints={endpoints(source)}")
+    assert source.members[0].name in keelctl("status", f"--endpoints={endpoints(source)}", code=1)
     assert keelctl("get", "key", "--consistency=s", "--keys-only", f"--endpoints={endpoints(source)}").split() == ["key"]
     keelctl("snapshot", "save", f"{source.directory}/fenced.keel", f"--endpoints={source.members[0].endpoint}")
     keelctl("switchover", "undo", f"--endpoints={endpoints(source)}")

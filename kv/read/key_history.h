@@ -5,9 +5,10 @@
 // is cheap for a range with recent changes. Nothing tells in advance which is cheaper, so they take
 // turns until one has found the page. docs/design/growth.md gives the alternatives.
 //
-// Both put what they find into one sorted set. A change in it belongs on the page only once no
-// newer one can be missing: after the last key, or when the search of the index has passed it.
-// Values are read only then. One thread at a time uses a reader, and the view must outlive it.
+// Both searches add the changes that they find to one sorted set. The reader moves a change from
+// there to the page only when it knows all newer changes. It knows them once the first search has
+// read the last key, or the second one has passed the change's revision. Only then does it read the
+// value. One thread at a time uses a reader, and the view must outlive it.
 #pragma once
 
 #include <cstddef>

@@ -35,7 +35,7 @@ ERROR_BY_KIND: dict[int, type[errors.KeelError]] = {
     Kind.CLUSTER_CHANGED: errors.ClusterChangedError,
     Kind.CLOSED: errors.ClosedError,
 }
-# Of a failure without details, only the code is known.
+# If a failure has no details, as when a proxy sends it, its code chooses the exception.
 _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
     "permission_denied": errors.PermissionDeniedError,
     "unauthenticated": errors.LoginError,

@@ -25,6 +25,9 @@
 
 namespace keel::restore {
 
+// A replacement or a promotion that may have lost writes skips so many numbers in each table.
+inline constexpr uint64_t kSkippedIdsDefault = 1'000'000;
+
 struct RestoreOptions {
   FileSystem* files = nullptr;
   const Clock* clock = nullptr;
@@ -43,6 +46,12 @@ struct RestoreOptions {
   uint64_t bump_revision = 1'000'000'000;
   bool mark_compacted = true;
   bool is_read_only = false;
+  uint64_t skipped_ids = 0;  // is added to the counter of each table
+  // True: it is added once more for each other cluster in `heads` that has continued this history,
+  // because such a cluster has skipped as many, and has given the numbers after them.
+  bool widens_skip = false;
+  // True: a backup of a cluster with encryption at rest may be restored without `encryption_key`.
+  bool drops_encryption = false;
   // True: the new cluster keeps the archive, and old members that reach it stop serving.
   bool replaces = false;
   std::string encryption_key = {};  // the master key of the new directory; empty: none
@@ -74,6 +83,8 @@ struct Restored {
   Revision revision;       // the first revision of the new cluster
   Revision old_revision;   // of the backup
   uint64_t family_id = 0;  // see backup::Catalogue
+  uint64_t skipped_ids = 0;
+  uint64_t raised_tables = 0;
 };
 
 // Restores a snapshot file. Returns FAILED_PRECONDITION if the directory is not empty or the file

@@ -141,7 +141,8 @@ def test_a_running_client_follows_its_load_balancer_to_the_living_cluster(cluste
             try:
                 return clients[driver.name].put(key=key, value="new")
             except CallError as error:
-                assert error.kind == "fenced", error
+                # If one attempt got no reply in time, the refusal of the next one does not show that the put has failed.
+                assert error.kind == "fenced" or (error.kind == "outcome_unknown" and "is fenced" in str(error)), error
 
         key = new_name()
         wait_for("the client has reconnected", is_written, REPLY_TIMEOUT_S)

@@ -88,6 +88,8 @@ nav:
           - Settings of the cluster: docs/reference/settings.md
           - The archive and snapshots: docs/reference/archive.md
           - Recovery: docs/reference/recovery.md
+          - Unattended restores: docs/reference/unattended_restore.md
+          - etcd's ways to restore: docs/reference/etcd_restores.md
       - Tools:
           - keelctl: docs/reference/keelctl.md
           - keel-sandbox: docs/reference/sandbox.md
@@ -99,6 +101,7 @@ nav:
       - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
       - Setting up a cluster: docs/design/cluster_setup.md
+      - Recovery: docs/design/recovery.md
       - Failover: docs/design/failover.md
       - Tables and queues: docs/design/tables.md
       - Transactions: docs/design/transactions.md

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <ctime>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -105,8 +104,6 @@ DEFINE_string(initial_cluster_token, "keel-cluster",
 DEFINE_bool(force_new_cluster, false,
             "Cluster: After the loss of a majority, make this member the only one of a new "
             "cluster, with its data; it does nothing if the last start had it too.");
-DEFINE_int64(force_new_cluster_until, 0,
-             "Cluster: Like --force-new-cluster, for starts before this Unix time, in seconds.");
 DEFINE_string(
     moved_members, "",
     "Cluster: New hosts of members whose addresses have changed, as NAME=HOST,NAME=HOST.");
@@ -445,8 +442,7 @@ Result<Config> MakeConfig() {
       .insecure = FLAGS_insecure,
       .joins = FLAGS_initial_cluster_state == "existing",
       .token = FLAGS_initial_cluster_token,
-      .repairs = {FLAGS_force_new_cluster || std::time(nullptr) < FLAGS_force_new_cluster_until,
-                  ParseEntry(FLAGS_void_entry)},
+      .repairs = {FLAGS_force_new_cluster, ParseEntry(FLAGS_void_entry)},
       .heartbeat_ms = FLAGS_heartbeat_interval,
       .election_ms = FLAGS_election_timeout,
       .election_ms_min = FLAGS_election_timeout_min != 0 ? FLAGS_election_timeout_min

@@ -198,7 +198,7 @@ metrics::Metrics::Environment MetricsPage::MetricsEnvironment() const {
       .version = config_.program_version.name};
 }
 
-// keelctl needs these to choose a survivor and to print commands, also while nobody can log in.
+// keelctl needs these for a restore and to print commands, also while nobody can log in.
 void MetricsPage::AddIdentity(metrics::Page* page) const {
   page->Add({"keel_member_info", "1, with the identity and the data directory of this member."}, 1,
             {{"name", config_.name},
@@ -208,6 +208,15 @@ void MetricsPage::AddIdentity(metrics::Page* page) const {
   page->Add({"keel_raft_last_term", "Term of the newest entry in the log."},
             static_cast<double>(sources_.node->core().log().last().term.value()));
   const node::NodeStatus status = sources_.node->status();
+  for (const raft::Member& member : sources_.node->core().config().members()) {
+    const node::MemberInfo* known = status.membership->Find(member.id);
+    const node::MemberInfo info = known != nullptr ? *known : node::MemberInfo();
+    page->Add({"keel_member_votes", "For each member of the cluster: 1 if it votes, otherwise 0."},
+              member.IsVoter() ? 1 : 0,
+              {{"id", HexNumber(member.id.value())},
+               {"name", info.name},
+               {"url", info.client_urls.empty() ? "" : info.client_urls.front()}});
+  }
   page->Add({"keel_awaits_second_voter",
              "1 while a restored cluster refuses writes, because only one member has its data."},
             status.membership->AwaitsSecondVoter(sources_.node->core().config()) ? 1 : 0);

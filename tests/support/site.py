@@ -41,8 +41,13 @@ class Host:
     def init(self, *words, **options):
         return keelctl("cluster", "init", *self.place, *words, **options)
 
-    def restore(self, backup, *words, **options):
-        return keelctl("restore", backup, *self.place, *words, **options)
+    def restore(self, *words, **options):
+        return keelctl("restore", *self.place, *words, **options)
+
+    def start(self):
+        """Does not wait for a majority."""
+        script = 'cd "$1" && exec flock keeld.pid sh -c \'echo $$ >keeld.pid; exec "$0" --flagfile=keeld.flags >>keeld.log 2>&1\' "$0"'
+        return subprocess.Popen(["sh", "-c", script, program_path("keeld"), self.folder], env=ENVIRONMENT, stdin=subprocess.DEVNULL)
 
     def join(self, invitation, *words, **options):
         return keelctl("cluster", "join", *invitation, *self.place, *words, **options)
@@ -113,6 +118,25 @@ class Site(dict):
         for host in others:
             host.join(first.invite())
         return hosts
+
+    def recovery_key(self, first):
+        """Returns the path of the key, after it has been moved off the cluster's first host."""
+        kept = self.folder / f"{first.name}.recovery.key"
+        return kept if kept.exists() else (first.folder / "recovery.key").rename(kept)
+
+    def start_archive(self, first):
+        archive = self.folder / "archive"
+        archive.mkdir()
+        first.ctl("settings", "set", "archive", archive, f"--recovery-key={self.recovery_key(first)}")
+        self.wait_until_archived(first, json.loads(first.ctl("put", "archived", "yes", "-w=json"))["header"]["revision"])
+        return archive
+
+    def wait_until_archived(self, host, revision):
+        def has_it():
+            done = subprocess.run([program_path("keelctl"), "archive", "status", self.folder / "archive", "-w=json"], capture_output=True, text=True,
+                                  env={**ENVIRONMENT, "KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}, check=False)
+            return done.returncode == 0 and json.loads(done.stdout)["lastRevision"] >= revision
+        wait_for("the archive has the write", has_it, 120)
 
     def log_ends(self):
         return "".join(f"---- {name}\n{host.log()[-3000:]}" for name, host in self.items())

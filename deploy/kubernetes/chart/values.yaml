@@ -49,8 +49,10 @@ restore:
   time: ""  # such as 2026-11-21T12:00:00Z; by default the newest moment
 
 # After the loss of a majority: the pod whose volume has survived, and the id of the lost cluster, such as
-# keel-0/8e9e05c52164694d. `keelctl survivor` prints both. The new cluster has another id, so this can stay.
+# keel-0/8e9e05c52164694d. `keelctl restore --dry-run` prints both. The new cluster has another id, so this can stay.
 recover: ""
+# Recovers although the archive cannot be read, or another refusal applies, like `keelctl restore --force`.
+recoverByForce: false
 
 # The service that has the archive.
 s3:

@@ -164,9 +164,9 @@ class Cluster:
             shutil.rmtree(self.shop.directory / member.name)
 
     def restore(self, time_ms):
-        """Restores the first member, and the others join it."""
+        """Restores the first member, and the others join it. All are surely gone, so --force skips the wait for signs of life."""
         peers = ",".join(f"{member.id}={member.peer_url}" for member in self.members)
-        run(self.shop.options.programs / "keelctl", "restore", self.archive, f"--to={time_ms}", "--name=n1",
+        run(self.shop.options.programs / "keelctl", "restore", self.archive, "--replace", "--force", f"--to={time_ms}", "--name=n1",
             f"--data-dir={self.directory}/n1", f"--initial-cluster={peers}")
         self.sandbox("heal")
         for member in self.members:

@@ -123,6 +123,8 @@ void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Ca
   api::SealedCa sealed;
   (void)sealed.ParseFromString(parts->context->view()->auth().setup().sealed_ca);
   if (!caller.origin.user.empty()) response.set_sealed_ca(sealed.SerializeAsString());
+  const auto membership = parts->context->node().status().membership;
+  response.mutable_replaced()->Assign(membership->replaced().begin(), membership->replaced().end());
   response.set_is_sealed(ca.key().empty() || HasCurrentCa(parts, sealed));
   SendWithHeader(reply, std::move(response));
 }

@@ -233,6 +233,14 @@ uint64_t Catalogue::SizeBytes() const {
   return size_bytes;
 }
 
+BasePosition Catalogue::End() const {
+  if (bases.empty()) return {};
+  const std::span<const Run> after = RunsAfter(bases.back().at.index);
+  if (after.empty()) return bases.back().at;
+  const ArchivePosition& end = after.back().end;
+  return {end.index, end.term, after.back().revision, end.time_ms};
+}
+
 Catalogue Catalogue::OfSuccessor() const {
   Catalogue successor{.family_id = family_id, .ancestors = ancestors, .replaced = replaced};
   successor.ancestors.push_back({.cluster_id = cluster_id});

@@ -168,6 +168,8 @@ struct Catalogue {
   // Returns the newest base from which the cluster's newest archived state can be restored, or
   // null.
   [[nodiscard]] const Base* BaseOfEnd() const;
+  // Returns the newest state that has a base before it; all zeros if there is no base.
+  [[nodiscard]] BasePosition End() const;
   // Returns the bases from the start on.
   [[nodiscard]] std::span<const Base> RecentBases() const;
   [[nodiscard]] std::span<const Base> DailyBases() const;

@@ -178,8 +178,10 @@ std::string EncodeManifest(const Manifest& manifest, const std::string& key) {
                                 manifest.times.index.value(), manifest.times.revision.value()}) {
     AppendVarint64(&bytes, number);
   }
-  for (const std::string& part : {record.body, record.tail, EncodeRehearsals(manifest.rehearsals)})
+  for (const std::string& part :
+       {record.body, record.tail, EncodeRehearsals(manifest.rehearsals), manifest.config}) {
     AppendLengthPrefixed(&bytes, part);
+  }
   manifest.times.clock.AppendTo(&bytes);
   manifest.times.jumps.AppendTo(&bytes);
   AppendChecksum(&bytes);
@@ -199,10 +201,11 @@ Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key) 
   }
   uint64_t numbers[4] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
-  std::string_view parts[3];
+  std::string_view parts[4];
   for (std::string_view& part : parts) reader.ReadLengthPrefixed(&part);
   Manifest manifest{.whole_until_ms = numbers[1],
-                    .times = {.index = Index(numbers[2]), .revision = Revision(numbers[3])}};
+                    .times = {.index = Index(numbers[2]), .revision = Revision(numbers[3])},
+                    .config = std::string(parts[3])};
   manifest.times.clock.ReadFrom(&reader);
   manifest.times.jumps.ReadFrom(&reader);
   if (!reader.AtEnd()) return damaged;

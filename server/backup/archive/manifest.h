@@ -32,6 +32,8 @@ struct Manifest {
   // Up to this log time, nothing was written after the catalogue's last run; 0: unknown.
   uint64_t whole_until_ms = 0;
   TimeRecord times = {};  // at the end of the last run, or later
+  // The members at that time, as in a config entry. A restore asks them whether they still run.
+  std::string config = {};
 };
 
 // A manifest is not encrypted. The key masks its hashes, with which an attacker could test guesses

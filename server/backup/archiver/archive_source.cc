@@ -36,7 +36,9 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           // A new leader knows the state only when it has applied an entry of its own term.
           .is_ready = !is_paused_ && !(is_replaced_ && is_replaced_()) &&
                       view->applied_term() == status.term &&
-                      settings_.HasSameArchive(view->settings())};
+                      settings_.HasSameArchive(view->settings()),
+          .config = status.config,
+          .membership = status.membership};
 }
 
 void NodeArchiveSource::Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) {

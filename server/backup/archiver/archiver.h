@@ -33,6 +33,7 @@
 #include "server/backup/archive/manifest.h"
 #include "server/backup/archive/retention.h"
 #include "server/backup/store/object_store.h"
+#include "server/node/members/membership.h"
 
 namespace keel::server {
 
@@ -55,6 +56,8 @@ class ArchiveSource {
     backup::TimeRecord times;  // at `applied`
     // False while the records or the archiver's options may not be the cluster's newest.
     bool is_ready = true;
+    std::shared_ptr<const raft::Config> config = {};  // may be null, like the next field
+    std::shared_ptr<const node::Membership> membership = {};
   };
   [[nodiscard]] virtual SourceStatus Poll() = 0;
   // Reads entries from `first` on: at least one, and more up to the size limit. The callback may

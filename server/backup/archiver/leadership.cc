@@ -216,9 +216,11 @@ Status Archiver::Leadership::StoreSegment(const SourceStatus& status) {
 }
 
 Status Archiver::Leadership::StoreManifest(const SourceStatus& status) {
+  const bool has_members = status.config != nullptr && status.membership != nullptr;
   KEEL_RETURN_IF_ERROR(recorder_.StoreManifest(
       {.rehearsals = backup::DecodeRehearsals(status.records->rehearsals().tail, draft()),
-       .times = status.times},
+       .times = status.times,
+       .config = has_members ? status.config->Encode(status.membership->Encode()) : ""},
       options_.key, cluster_folder_.get()));
   due_.manifest_ms = NowMs() + options_.manifest_every_ms;
   return {};

@@ -9,8 +9,11 @@
 #include "kv/engine/level_engine.h"
 #include "kv/index/archive_records.h"
 #include "kv/index/layout.h"
+#include "kv/index/settings.h"
 #include "kv/index/state.h"
 #include "kv/snapshot/store_directory.h"
+#include "kv/store/standby.h"
+#include "kv/store/switchover.h"
 #include "server/backup/restore/staging_directory.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/envelope.h"
@@ -27,13 +30,20 @@ constexpr size_t kSyncEveryBytes = size_t{4} << 20;
 Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   using kv::layout::NameKey;
   RestoreOptions::OldCluster old;
-  std::string entry;
   KEEL_RETURN_IF_ERROR(
-      engine->Get(NameKey(kv::Family::kState, kv::kMembershipName), &entry).status());
+      engine->Get(NameKey(kv::Family::kState, kv::kMembershipName), &old.config).status());
   KEEL_RETURN_IF_ERROR(
       engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCaName), &old.sealed_ca)
           .status());
-  const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
+  KEEL_ASSIGN_OR_RETURN(const kv::Settings settings, kv::Settings::Load(engine));
+  old.archive = settings.TextOr(kv::Setting::kArchive, "");
+  kv::Switchover switchover;
+  KEEL_RETURN_IF_ERROR(switchover.Load(engine));
+  if (switchover.fence() != kv::Fence::kNone) old.fenced_by = switchover.target_id();
+  kv::Standby standby({.engine = engine});
+  KEEL_RETURN_IF_ERROR(standby.Load());
+  old.is_standby = standby.state().has_value();
+  const node::ConfigAndMembers decoded = node::DecodeConfigEntry(old.config);
   if (!decoded.membership.has_value()) return old;
   old.members = decoded.membership->members();
   old.replaced = decoded.membership->replaced();
@@ -70,7 +80,8 @@ Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id
   if (options.is_alone) successor.ancestors.back().restored_ms = options.clock->WallMs();
   restored->family_id = successor.family_id;
   const Revision newest = backup::ReplaceFamily(options.heads, &successor);
-  restored->revision = FirstRevision(options, std::max(newest, restored->old_revision));
+  restored->revision =
+      FirstRevision(options, std::max({newest, restored->old_revision, options.known_revision}));
   return successor;
 }
 
@@ -166,7 +177,7 @@ Status CheckInitialCluster(const RestoreOptions& options) {
                            options.name + "\": correct --name or --initial-cluster");
   }
   const std::string first = std::ranges::min(members, {}, &node::MemberInfo::name).name;
-  if (!options.is_alone || first == options.name) return {};
+  if (!options.is_alone || options.is_survivor || first == options.name) return {};
   return InvalidArgument("only one member restores, and that is the first by name, " + first +
                          ": restore there, and then start " + options.name +
                          " with an empty data directory and its usual flags");
@@ -177,7 +188,10 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
   const std::string root = directory + "/kv";
   NewMember member;
   encryption::EncryptedFiles files(options.files);
-  if (!options.encryption_key.empty()) {
+  member.ring = options.inherited_ring.value_or(encryption::KeyRing());
+  // If the inherited files are plain, keeld encrypts them at its start.
+  const bool inherits_plain_files = options.inherited_ring.has_value() && member.ring.keys.empty();
+  if (!options.encryption_key.empty() && !inherits_plain_files) {
     KEEL_RETURN_IF_ERROR(member.ring.AddRandomKey());
     member.ring.is_complete = true;
     files.Enable(member.ring, {root});
@@ -202,6 +216,7 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
                         Succeed(options, old.cluster_id, engine.get(), &restored));
   if (options.replaces) {
     member.cluster.replaced = former.replaced;
+    member.cluster.replaced.insert(options.also_replaced.begin(), options.also_replaced.end());
     if (old.cluster_id != 0) member.cluster.replaced.insert(old.cluster_id);
     // The backup may be older than the last recovery or restore.
     for (const backup::Head& head : options.heads) {

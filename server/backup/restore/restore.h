@@ -22,6 +22,7 @@
 #include "server/backup/snapshot_reader.h"
 #include "server/node/members/cluster_version.h"
 #include "server/node/members/membership.h"
+#include "server/storage/encryption/key_ring.h"
 
 namespace keel::restore {
 
@@ -54,7 +55,13 @@ struct RestoreOptions {
   bool drops_encryption = false;
   // True: the new cluster keeps the archive, and old members that reach it stop serving.
   bool replaces = false;
-  std::string encryption_key = {};  // the master key of the new directory; empty: none
+  // True: the directory has had a member, whose host the operator has chosen, whatever its name.
+  bool is_survivor = false;
+  std::set<uint64_t> also_replaced = {};  // clusters that the backup may not know
+  Revision known_revision = {};           // that clients have seen, although the backup lacks it
+  std::string encryption_key = {};        // the master key of the new directory; empty: none
+  // The data keys of a store whose files are taken over. Without any, those files are plain.
+  std::optional<encryption::KeyRing> inherited_ring = {};
   // The histories at the address of the archive. The new cluster replaces those of its family.
   std::vector<backup::Head> heads = {};
   // A backup of a later cluster version is refused.
@@ -73,6 +80,10 @@ struct RestoreOptions {
     std::vector<node::MemberInfo> members;
     std::string sealed_ca;
     std::set<uint64_t> replaced;
+    std::string config;      // the payload of its last config entry
+    std::string archive;     // its address; empty: none
+    uint64_t fenced_by = 0;  // the cluster that has taken over; 0: none
+    bool is_standby = false;
   };
   std::function<Status(const OldCluster&)> on_verified;
 };
@@ -96,5 +107,7 @@ struct Restored {
 Status CreateEmpty(const RestoreOptions& options);
 // Returns the cluster of the member in this directory, which may be running; 0 if it is unknown.
 [[nodiscard]] uint64_t ReadClusterId(const std::string& data_dir);
+// The same for its token; empty if it is unknown.
+[[nodiscard]] std::string ReadClusterToken(const std::string& data_dir);
 
 }  // namespace keel::restore

@@ -80,6 +80,7 @@ class DirectoryReader {
     KEEL_RETURN_IF_ERROR(disk_.List(options_.data_dir).status());
     KEEL_RETURN_IF_ERROR(Lock());
     KEEL_RETURN_IF_ERROR(NoteDamage(ReadRecord()));
+    if (member_.is_running) return member_;
     if (member_.problem.empty()) KEEL_RETURN_IF_ERROR(NoteDamage(CreateScratchAndLoadKeys()));
     if (!member_.problem.empty()) return member_;
     KEEL_RETURN_IF_ERROR(NoteDamage(OpenState()));
@@ -90,14 +91,26 @@ class DirectoryReader {
 
   [[nodiscard]] bool has_state() const { return machine_ != nullptr; }
 
+  Result<OldState> TakeOver(const RestoreOptions& options, const std::string& root,
+                            const std::function<Status(const Status&)>& on_damage) {
+    is_kept_ = true;
+    KEEL_RETURN_IF_ERROR(ReadRecord());
+    KEEL_RETURN_IF_ERROR(LoadKeys({PathOf("wal")}));
+    KEEL_RETURN_IF_ERROR(MirrorStore(root));
+    KEEL_ASSIGN_OR_RETURN(auto engine, restore::OpenState(options, root));
+    KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options.version_max},
+                                                             std::move(engine)));
+    NoteConfig(machine_->membership());
+    KEEL_RETURN_IF_ERROR(ReadLog(/*keeps_tail=*/true));
+    KEEL_RETURN_IF_ERROR(ApplyTail([&options] { return options.on_progress({}); }));
+    KEEL_RETURN_IF_ERROR(machine_->Sync());
+    const Status verified = VerifyStore(options);
+    KEEL_RETURN_IF_ERROR(verified.code() == Code::kDataLoss ? on_damage(verified) : verified);
+    return OldState{member_.cluster_id, HexNumber(machine_->store().state().chain_hash)};
+  }
+
   Status Save(const StoppedSnapshotOptions& snapshot) {
-    for (std::span<const raft::Entry> rest = tail_; !rest.empty();) {
-      const auto entries = rest.first(std::min(rest.size(), kReplayedAtOnce));
-      KEEL_ASSIGN_OR_RETURN(const node::AppliedBatch applied, machine_->Apply(entries));
-      KEEL_RETURN_IF_ERROR(applied.damage);
-      rest = rest.subspan(entries.size());
-      KEEL_RETURN_IF_ERROR(snapshot.on_progress());
-    }
+    KEEL_RETURN_IF_ERROR(ApplyTail(snapshot.on_progress));
     KEEL_ASSIGN_OR_RETURN(auto file, snapshot.create_file());
     backup::SnapshotWriter writer(std::move(file), {.cluster_id = member_.cluster_id,
                                                     .member_id = member_.id.value(),
@@ -118,6 +131,27 @@ class DirectoryReader {
     return options_.data_dir + "/" + name;
   }
 
+  Status ApplyTail(const std::function<Status()>& on_progress) {
+    for (std::span<const raft::Entry> rest = tail_; !rest.empty();) {
+      const auto entries = rest.first(std::min(rest.size(), kReplayedAtOnce));
+      KEEL_ASSIGN_OR_RETURN(const node::AppliedBatch applied, machine_->Apply(entries));
+      KEEL_RETURN_IF_ERROR(applied.damage);
+      rest = rest.subspan(entries.size());
+      KEEL_RETURN_IF_ERROR(on_progress());
+    }
+    return {};
+  }
+
+  Status VerifyStore(const RestoreOptions& options) {
+    kv::SnapshotReader reader(machine_->view(), {});
+    for (uint64_t done_bytes = 0;;) {
+      KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader.Next());
+      if (chunk.empty()) return {};
+      done_bytes += chunk.size();
+      KEEL_RETURN_IF_ERROR(options.on_progress({done_bytes, std::max(done_bytes, store_bytes_)}));
+    }
+  }
+
   // Damaged and missing files are problems of the member. Other errors are those of this call.
   Status NoteDamage(Status status) {
     if (status.code() != Code::kDataLoss && status.code() != Code::kNotFound) return status;
@@ -131,8 +165,8 @@ class DirectoryReader {
     if (!has_file) return {};
     auto lock = disk_.Lock(PathOf("LOCK"));
     if (lock.ok()) lock_ = std::move(*lock);
-    if (lock.status().code() != Code::kUnavailable) return {};
-    return FailedPrecondition("a member is running on " + options_.data_dir + ": stop it first");
+    member_.is_running = lock.status().code() == Code::kUnavailable;
+    return {};
   }
 
   Status ReadRecord() {
@@ -159,6 +193,10 @@ class DirectoryReader {
       return FailedPrecondition("no temporary directory can be created in " +
                                 options_.scratch_parent);
     }
+    return LoadKeys({PathOf("wal"), scratch_});
+  }
+
+  Status LoadKeys(const std::vector<std::string>& directories) {
     const std::string ring_path = encryption::KeyRingPath(options_.data_dir);
     KEEL_ASSIGN_OR_RETURN(const bool is_encrypted, disk_.Exists(ring_path));
     if (!is_encrypted || options_.encryption_key.empty()) {
@@ -171,7 +209,8 @@ class DirectoryReader {
       return FailedPrecondition(options_.data_dir +
                                 " is encrypted only in part: start keeld to finish the encryption");
     }
-    files_.Enable(std::move(ring), {PathOf("wal"), scratch_});
+    member_.ring = ring;
+    files_.Enable(std::move(ring), directories);
     return {};
   }
 
@@ -185,27 +224,44 @@ class DirectoryReader {
       if (name.ends_with(".log")) newest_log = std::max(newest_log, FileNumberOf(name));
     }
     for (const std::string& name : names) {
-      const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
       const std::string source = from + "/" + name;
-      const std::string copy = to + "/" + name;
       std::error_code error;
-      if (name.starts_with("store-")) {
-        KEEL_RETURN_IF_ERROR(Mirror(source, copy));
-      } else if (is_old_sstable || name.ends_with(".values")) {
-        fs::create_symlink(fs::absolute(source, error), copy, error);
-      } else if (name != "lost+found" && fs::copy_file(source, copy, error)) {
-        fs::permissions(copy, fs::perms::owner_write, fs::perm_options::add, error);
+      const fs::file_type type = fs::symlink_status(source, error).type();
+      if (type == fs::file_type::directory && name.starts_with("store-")) {
+        KEEL_RETURN_IF_ERROR(Mirror(source, to + "/" + name));
+      } else if (type == fs::file_type::regular) {  // a link could lead root to any file
+        const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
+        KEEL_RETURN_IF_ERROR(MirrorFile({.from = source, .to = to + "/" + name},
+                                        is_old_sstable || name.ends_with(".values")));
       }
-      if (error) return FailedPrecondition(source + " cannot be copied: " + error.message());
     }
-    return {};
+    return is_kept_ ? disk_.SyncDirectory(to) : Status();
+  }
+
+  Status MirrorFile(const FileSystem::RenameOptions& file, bool never_changes) {
+    std::error_code error;
+    store_bytes_ += fs::file_size(file.from, error);
+    if (never_changes && !is_kept_) {
+      fs::create_symlink(fs::absolute(file.from, error), file.to, error);
+    } else if (!never_changes || !disk_.Link(file).ok()) {
+      if (fs::copy_file(file.from, file.to, error))
+        fs::permissions(file.to, fs::perms::owner_write, fs::perm_options::add, error);
+    }
+    if (error) return FailedPrecondition(file.from + " cannot be copied: " + error.message());
+    if (!is_kept_) return {};
+    KEEL_ASSIGN_OR_RETURN(const auto copy, disk_.OpenWritable(file.to, OpenMode::kExisting));
+    return copy->Sync();
+  }
+
+  // Without a store, the log may still have everything.
+  Status MirrorStore(const std::string& root) {
+    KEEL_ASSIGN_OR_RETURN(const bool has_store, disk_.Exists(PathOf("kv")));
+    return has_store ? Mirror(PathOf("kv"), root) : disk_.CreateDirectory(root);
   }
 
   Status OpenState() {
     const std::string root = scratch_ + "/kv";
-    // Without a store, the log may still have everything.
-    KEEL_ASSIGN_OR_RETURN(const bool has_store, disk_.Exists(PathOf("kv")));
-    if (has_store) KEEL_RETURN_IF_ERROR(Mirror(PathOf("kv"), root));
+    KEEL_RETURN_IF_ERROR(MirrorStore(root));
     KEEL_ASSIGN_OR_RETURN(const auto directory, kv::StoreDirectory::Open(&files_, root));
     KEEL_ASSIGN_OR_RETURN(
         std::unique_ptr<kv::Engine> engine,
@@ -213,7 +269,13 @@ class DirectoryReader {
             {.files = &files_, .directory = directory.active(), .clock = options_.clock}));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(engine)));
     NoteConfig(machine_->membership());
-    return {};
+    const std::shared_ptr<const kv::ReadView> view = machine_->view();
+    member_.revision = view->revision();
+    member_.archive = view->settings().TextOr(kv::Setting::kArchive, member_.archive);
+    KEEL_ASSIGN_OR_RETURN(member_.catalogue, backup::DecodeCatalogue(view->archive()->catalogue()));
+    if (!machine_->store().alarms().raised().contains({kv::AlarmKind::kCorrupt, member_.id}))
+      return {};
+    return DataLoss("its data differs from that of the other members (alarm CORRUPT)");
   }
 
   Status ReadLog(bool keeps_tail) {
@@ -228,9 +290,9 @@ class DirectoryReader {
     has_log_ = recovered.report.found;
     const wal::StateFit fit = recovered.Fit(applied);
     const wal::Position last = fit == wal::StateFit::kLogBehind ? applied : recovered.report.last;
-    member_.last_term = last.term;
-    member_.last_index = last.index;
+    member_.last = {last.index, last.term};
     if (fit != wal::StateFit::kLogBehind) {
+      member_.log = reader.log.Finish(nullptr).log();
       for (const auto& [index, entry] : reader.log.configs()) NoteConfig(entry.payload.view());
       tail_ = std::move(reader.tail);
       node::ReplaceVoided(voided_, tail_);
@@ -245,7 +307,8 @@ class DirectoryReader {
                       std::to_string(damage->first.value()) + " to " +
                       std::to_string(damage->last.value()) + " or more");
     }
-    if (member_.names.contains(member_.id)) return {};
+    const raft::Config* config = member_.cluster.config.get();
+    if (config != nullptr && config->Find(member_.id) != nullptr) return {};
     return NotFound("it was removed from its cluster, or never took part");
   }
 
@@ -268,13 +331,8 @@ class DirectoryReader {
   void NoteConfig(std::string_view payload) {
     const node::ConfigAndMembers decoded = node::DecodeConfigEntry(payload);
     if (decoded.config == nullptr) return;
-    std::map<NodeId, std::string> names;
-    for (const raft::Member& each : decoded.config->members()) {
-      const node::MemberInfo* info =
-          decoded.membership.has_value() ? decoded.membership->Find(each.id) : nullptr;
-      names[each.id] = info != nullptr ? info->name : member_.names[each.id];
-    }
-    member_.names = std::move(names);
+    member_.cluster.config = decoded.config;
+    if (decoded.membership.has_value()) member_.cluster.membership = decoded.membership;
   }
 
   const StoppedMemberOptions options_;
@@ -286,6 +344,8 @@ class DirectoryReader {
   std::vector<raft::Entry> tail_;                // the entries that the store lacks
   std::vector<raft::Position> voided_;
   bool has_log_ = false;
+  bool is_kept_ = false;  // the mirror becomes the store of a new member
+  uint64_t store_bytes_ = 0;
   StoppedMember member_;
 };
 
@@ -299,6 +359,8 @@ Result<StoppedMember> SaveStoppedMember(const StoppedMemberOptions& options,
                                         const StoppedSnapshotOptions& snapshot) {
   DirectoryReader reader(options);
   KEEL_ASSIGN_OR_RETURN(StoppedMember member, reader.Read(/*keeps_tail=*/true));
+  if (member.is_running)
+    return FailedPrecondition("a member is running on " + options.data_dir + ": stop it first");
   if (!member.problem.empty() && !(snapshot.accepts_damage && reader.has_state())) {
     return DataLoss(options.data_dir + " cannot be saved, because " + member.problem +
                     ": use another member" +
@@ -306,6 +368,14 @@ Result<StoppedMember> SaveStoppedMember(const StoppedMemberOptions& options,
   }
   KEEL_RETURN_IF_ERROR(reader.Save(snapshot));
   return member;
+}
+
+Builder BuilderOfStoppedMember(const StoppedMemberOptions& options,
+                               std::function<Status(const Status&)> on_damage) {
+  return [options, on_damage = std::move(on_damage)](const RestoreOptions& restore,
+                                                     const std::string& root) {
+    return DirectoryReader(options).TakeOver(restore, root, on_damage);
+  };
 }
 
 }  // namespace keel::restore

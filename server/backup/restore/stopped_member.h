@@ -15,6 +15,8 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "raft/log.h"
+#include "server/backup/restore/parts.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::restore {
@@ -27,18 +29,23 @@ struct StoppedMemberOptions {
 };
 
 struct StoppedMember {
-  uint64_t cluster_id = 0;  // 0: unknown
-  NodeId id;                // none: unknown
-  // The last entry that the member has, committed or not.
-  Term last_term;
-  Index last_index;
-  std::map<NodeId, std::string> names;  // of the members in its newest config
+  uint64_t cluster_id = 0;         // 0: unknown
+  NodeId id;                       // none: unknown
+  bool is_running = false;         // then the other fields have only what the file `member` says
+  raft::Position last;             // the last entry that the member has, committed or not
+  raft::Log log;                   // has only the terms of the entries
+  node::ConfigAndMembers cluster;  // its newest config
+  std::string archive;             // the address; empty: none
+  // These two are those of the store, which may be behind the log.
+  Revision revision;
+  backup::Catalogue catalogue;
+  encryption::KeyRing ring;  // without keys if the directory is plain
   // Why no new cluster can start from this member; empty if one can.
   std::string problem;
 };
 
-// Damage is reported as a problem. Returns an error if the member runs, if the directory cannot be
-// read, or if the key is missing or wrong.
+// Damage is reported as a problem. Returns an error if the directory cannot be read, or if the key
+// is missing or wrong.
 [[nodiscard]] Result<StoppedMember> InspectStoppedMember(const StoppedMemberOptions& options);
 
 struct StoppedSnapshotOptions {
@@ -53,5 +60,12 @@ struct StoppedSnapshotOptions {
 // were acknowledged, so all of them are applied.
 [[nodiscard]] Result<StoppedMember> SaveStoppedMember(const StoppedMemberOptions& options,
                                                       const StoppedSnapshotOptions& snapshot);
+
+// For CreateMember, with the member's ring as `inherited_ring`. The caller must hold the
+// directory's lock. The new store shares the large files with the old one, so it needs little
+// space. It gets all entries of the log too, and is then read completely. If that finds damage, the
+// builder returns the result of `on_damage`.
+[[nodiscard]] Builder BuilderOfStoppedMember(const StoppedMemberOptions& options,
+                                             std::function<Status(const Status&)> on_damage);
 
 }  // namespace keel::restore

@@ -31,6 +31,7 @@ std::string VersionPrefix() { return std::string(magic::kDirectory) + " "; }
 
 bool IsPartOfUnfinished(const std::string& name) {
   if (name == "LOCK" || name == "kv" || name == "lost+found") return true;
+  if (name.starts_with(kSetAsidePrefix)) return true;
   return std::any_of(std::begin(kUnfinishedFiles), std::end(kUnfinishedFiles),
                      [&](const auto& file) { return file.first == name; });
 }
@@ -227,6 +228,10 @@ Status MemberFiles::CheckUnfinished() {
         options_.directory +
         " holds an unfinished restore: wait until it is finished, or, if none "
         "runs, remove what is in the directory and restore again");
+  }
+  if (files_->Exists(PathOf("next/exchange")).value_or(false)) {
+    return FailedPrecondition(options_.directory +
+                              " is in the middle of a restore or a join: repeat that command");
   }
   const auto foreign = std::find_if_not(names.begin(), names.end(), IsPartOfUnfinished);
   if (foreign != names.end()) return refuse(*foreign + " and no VERSION");

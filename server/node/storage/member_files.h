@@ -10,6 +10,8 @@
 //   wal/ kv/  the log, and the state
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
+//   next/ before-TIME/
+//             the new and the old member of a restore (server/backup/restore/data_exchange.h)
 //   rehearsal/
 //             the scratch copy of a running rehearsal (server/backup/rehearsal/rehearsal.h)
 //   start_reserve
@@ -34,6 +36,7 @@
 namespace keel::node {
 
 inline constexpr char kRestoringName[] = "restoring";
+inline constexpr char kSetAsidePrefix[] = "before-";
 
 // How far the member has come in joining a cluster.
 enum class MemberPhase : uint8_t {

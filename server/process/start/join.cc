@@ -26,7 +26,7 @@ Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescr
       "lost its directory must not vote again under its old id. Run " +
       replace + ", or " + remove + " and " + add +
       "; then start keeld again with the same flags. These commands need a majority of the "
-      "members; without one, run keelctl survivor");
+      "members; without one, run `keelctl restore --dry-run`");
 }
 
 }  // namespace

@@ -230,7 +230,7 @@ def test_a_cluster_returns_to_the_moment_before_a_mistake(cluster):
         shutil.rmtree(member.data_dir)
 
     def restore(member):
-        return keelctl("restore", cluster.archive, f"--to={moment}", f"--name={member.name}", f"--data-dir={member.data_dir}",
+        return keelctl("restore", "--drill", cluster.archive, f"--to={moment}", f"--name={member.name}", f"--data-dir={member.data_dir}",
                        f"--initial-cluster={cluster.initial}", "--initial-cluster-token=again")
     assert "only one member restores" in restore(cluster.members[1]).stderr
     restored = restore(one)
@@ -306,7 +306,7 @@ def test_a_lost_segment_is_followed_by_a_new_base(cluster):
         segments.append(max(archive.glob("*/*/segment-*.kseg"), key=lambda path: (path.stat().st_mtime_ns, path.name)))
     kill_all(cluster)
     segments[1].unlink()
-    restore = ("restore", cluster.archive, f"--data-dir={cluster.directory}/made", "--name=n1", f"--initial-cluster={cluster.initial}")
+    restore = ("restore", "--drill", cluster.archive, f"--data-dir={cluster.directory}/made", "--name=n1", f"--initial-cluster={cluster.initial}")
     assert "missing" in keelctl(*restore).stderr
     cluster.start()
     wait_for("there is a new base", lambda: " 2 bases" in succeeds("archive", "status", cluster.archive), 120)

@@ -11,14 +11,14 @@ from tests.support.settings import program_path
 KEELCTL = program_path("keelctl")
 TIMEOUT_S = 300
 # For a `keelctl restore --data-dir` whose member never starts.
-UNUSED_MEMBER = ("--name=a", "--initial-cluster=a=http://127.0.0.1:1")
+UNUSED_MEMBER = ("--drill", "--name=a", "--initial-cluster=a=http://127.0.0.1:1")
 
 
 def keelctl(*arguments, member=None):
     """Runs a command that needs no cluster, or one that uses `member`."""
     if member is not None:
         # These two commands run without a majority, so some of their calls only wait for the timeout.
-        timeouts = () if arguments[0] in ("doctor", "survivor") else PATIENT_CLIENT
+        timeouts = () if arguments[0] in ("doctor", "restore") else PATIENT_CLIENT
         return member.cluster.run_client(KEELCTL, *timeouts, *arguments, endpoints=[member], timeout_s=TIMEOUT_S)
     return subprocess.run([KEELCTL, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S,
                           check=False)

@@ -1,20 +1,20 @@
-"""Loses the majority of real clusters, and recovers them with the commands that `keelctl survivor` prints."""
+"""Loses the majority of real clusters, whose members have their own flags, and brings them back with `keelctl restore`."""
 
 import concurrent.futures
 import hashlib
 import itertools
 import json
 import os
-import pathlib
-import re
 import shutil
-import subprocess
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster, field
-from tests.system.backup.calls import KEELCTL, keelctl, succeeds
+from tests.support.hosts import post, serves, writes
+from tests.support.network import command, own_network
+from tests.support.tls_cluster import TlsCluster
+from tests.system.backup.calls import UNUSED_MEMBER, keelctl, succeeds, wait_until_voters
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 
@@ -33,15 +33,24 @@ def fingerprint(directory):
             if path.is_file() and path.name != "start_reserve"}
 
 
-def save_as_printed(cluster, advice):
-    """Runs the printed command in an empty directory, and returns the path of the snapshot."""
-    folder = cluster.directory / "saved"
-    folder.mkdir()
-    path = f"{pathlib.Path(KEELCTL).resolve().parent}:{os.environ['PATH']}"
-    subprocess.run(["bash", "-c", re.search(r"keelctl snapshot save .*", advice)[0]], cwd=folder, check=True, timeout=120,
-                   env=dict(os.environ, PATH=path))
-    assert os.listdir(folder) == ["survivor.keel"]
-    return folder / "survivor.keel"
+def replace_from(member, *flags):
+    return keelctl("restore", "--replace", f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={member.cluster.initial}",
+                   "--initial-cluster-token=test", *flags)
+
+
+def plan_at(member, *flags):
+    return keelctl("restore", "--dry-run", f"--data-dir={member.data_dir}", *flags, member=member)
+
+
+def continue_from(member, *flags):
+    """The others join with empty directories."""
+    done = replace_from(member, *flags)
+    assert done.returncode == 0, done.stderr
+    for other in member.cluster.others(member):
+        other.kill()
+        shutil.rmtree(other.data_dir)
+    member.cluster.start(*flags)
+    wait_until_voters(member.cluster)
 
 
 def keys_in_snapshot(program, path, *flags):
@@ -79,36 +88,26 @@ def test_the_longer_log_of_a_deposed_leader_is_not_chosen(cluster):
     right = cluster.leader()
     acknowledged = {f"acknowledged/{number}" for number in range(10)}
     write_all(right, acknowledged)
-    assert "has a majority" in keelctl("survivor", member=right).stderr
+    assert "has a majority" in plan_at(right).stdout
     for member in cluster.running():
         member.kill()
     for member in (deposed, right):
         member.start()
         wait_for("it answers", lambda one=member: one.metric("keel_raft_last_index"))
     assert deposed.metric("keel_raft_last_index", 30) > right.metric("keel_raft_last_index", 30), "its log is longer"
-    assert "`keelctl survivor`" in keelctl("doctor", "--command-timeout=2s", "--watch-for=1ms", member=deposed).stdout
-    advice = succeeds("survivor", member=deposed)
-    assert f"Recover from {right.name}." in advice
-    lost = sorted(member.name for member in cluster.members if member not in (deposed, right))
-    assert f"Not compared: {', '.join(lost)}." in advice
-    assert "stop it first" in keelctl("survivor", str(right.data_dir)).stderr
-    reports = []
-    for member in (deposed, right):
-        member.kill()
-        reports.append(cluster.directory / f"{member.name}.report")
-        reports[-1].write_text(succeeds("survivor", "--report", str(member.data_dir)))
-    for sources in ([deposed.data_dir, right.data_dir], reports, [right.data_dir, reports[0]]):
-        assert succeeds("survivor", *map(str, sources)) == advice
-    assert keys_in_snapshot(cluster.program, save_as_printed(cluster, advice)) == acknowledged | {"early"}
-    right.start("--force-new-cluster")
-    cluster.wait_healthy([right])
-    assert keys_of(right) == acknowledged | {"early"}
+    assert "`keelctl restore --dry-run`" in keelctl("doctor", "--command-timeout=2s", "--watch-for=1ms", member=deposed).stdout
+    plan = plan_at(deposed).stdout
+    assert f"The best source is {right.name}," in plan and plan.count("does not answer at") == 3
+    assert "stop it first" in replace_from(right).stderr
+    deposed.kill()
+    assert f"the member {right.name} has the newest writes" in replace_from(deposed).stderr
     right.kill()
-    assert "different clusters" in keelctl("survivor", str(right.data_dir), str(deposed.data_dir)).stderr
+    continue_from(right)
+    assert keys_of(deposed) == acknowledged | {"early"}
 
 
 @pytest.mark.cluster(starts=False)
-def test_an_encrypted_survivor_is_saved_with_all_writes_after_a_kill_under_load(cluster):
+def test_an_encrypted_survivor_is_restored_with_all_writes_after_a_kill_under_load(cluster):
     key, wrong_key = cluster.directory / "the key", cluster.directory / "wrong key"
     key.write_text("ab" * 32)
     wrong_key.write_text("cd" * 32)
@@ -130,16 +129,19 @@ def test_an_encrypted_survivor_is_saved_with_all_writes_after_a_kill_under_load(
             for member in cluster.members:
                 member.kill()
     # Each acknowledged write is on two of the three disks.
-    left = [str(member.data_dir) for member in cluster.others(leader)]
-    before = [fingerprint(pathlib.Path(each)) for each in left]
-    assert "--encryption-key-file" in keelctl("survivor", *left).stderr
-    assert keelctl("survivor", *left, f"--encryption-key-file={wrong_key}").returncode != 0, "a wrong key is refused"
-    snapshot = save_as_printed(cluster, succeeds("survivor", *left, f"--encryption-key-file={key}"))
-    assert ([fingerprint(pathlib.Path(each)) for each in left] == before) == True, "the directories are unchanged"
-    assert acknowledged - keys_in_snapshot(cluster.program, snapshot) == set()
+    def end_of(member):
+        source, = json.loads(plan_at(member, f"--encryption-key-file={key}", "-w=json").stdout)["sources"]
+        return source["term"], source["index"]
+    before = {member: fingerprint(member.data_dir) for member in cluster.others(leader)}
+    best = max(before, key=end_of)
+    assert "--encryption-key-file" in replace_from(best).stderr
+    assert replace_from(best, f"--encryption-key-file={wrong_key}").returncode != 0, "a wrong key is refused"
+    assert ({member: fingerprint(member.data_dir) for member in before} == before) == True, "the directories are unchanged"
+    continue_from(best, f"--encryption-key-file={key}")
+    assert acknowledged - keys_of(leader) == set()
 
 
-def test_damaged_members_are_passed_over_with_a_warning(cluster):
+def test_a_damaged_member_is_not_restored_but_can_be_saved(cluster):
     undamaged, damaged, emptied = cluster.members
     write_all(undamaged, ["first"])
     undamaged.stop()
@@ -156,13 +158,9 @@ def test_damaged_members_are_passed_over_with_a_warning(cluster):
                 file.seek(at)
                 file.write(b"T")
     shutil.rmtree(damaged.data_dir / "kv")
-    advice = succeeds("survivor", *(str(member.data_dir) for member in cluster.members))
-    assert f"Recover from {undamaged.name}." in advice
-    assert f"{damaged.name} cannot be used, because its log is damaged" in advice
-    assert "acknowledged writes may be lost" in advice
-    assert "not a data directory" in advice
-    assert "found only 1 of 3 members undamaged" in advice
-    assert "no member is undamaged" in keelctl("survivor", str(damaged.data_dir)).stderr
+    assert "no source is intact" in (said := replace_from(damaged).stderr) and "its log is damaged" in said
+    assert "first by name" in replace_from(emptied).stderr
+    assert f"The best source is {undamaged.name}," in plan_at(undamaged).stdout
     save = ("snapshot", "save", str(cluster.directory / "rest.keel"), f"--data-dir={damaged.data_dir}")
     assert "--accept-damage" in keelctl(*save).stderr
     succeeds(*save, "--accept-damage")
@@ -176,10 +174,10 @@ def test_a_survivor_is_chosen_although_nobody_can_log_in(cluster):
         succeeds(*words.split(), member=last)
     for member in cluster.others(last):
         member.kill()
-    assert json.loads(succeeds("survivor", "-w", "json", member=last))["survivor"] == last.name
+    assert json.loads(succeeds("restore", "--dry-run", "-w", "json", member=last))["best"] == last.name
     last.kill()
-    snapshot = save_as_printed(cluster, succeeds("survivor", str(last.data_dir)))
-    assert keys_in_snapshot(cluster.program, snapshot, "--user=root:password") == {"secret"}
+    continue_from(last)
+    assert keys_of(last, "--user=root:password") == {"secret"}
 
 
 @pytest.mark.cluster(nodes=1)
@@ -193,5 +191,34 @@ def test_an_sstable_that_a_crash_has_left_unfinished_is_not_overwritten(cluster)
     unfinished = [path for path in unfinished if not path.exists()]
     for path in unfinished:
         path.write_bytes(b"partial")
-    succeeds("survivor", str(member.data_dir))
+    assert plan_at(member).returncode == 0
     assert {path.read_bytes() for path in unfinished} == {b"partial"}
+
+
+@pytest.mark.cluster(nodes=1, make=TlsCluster)
+def test_a_member_that_refuses_the_client_may_have_a_majority(cluster):
+    member = cluster.members[0]
+    succeeds("snapshot", "save", str(cluster.directory / "saved"), member=member)
+    said = keelctl("restore", str(cluster.directory / "saved"), "--replace", *UNUSED_MEMBER[1:], f"--data-dir={cluster.directory}/made")
+    assert "refuses this client" in said.stderr and not (cluster.directory / "made").exists()
+
+
+@pytest.mark.usefixtures("root")
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_a_survivor_that_fills_most_of_its_own_mount_is_restored(cluster):
+    member = cluster.members[0]
+    with own_network():  # for its namespace of mounts
+        member.data_dir.mkdir(exist_ok=True)
+        command("mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", str(member.data_dir))
+        member.start()
+        for number in range(60):
+            wait_for("a put", lambda: writes(member, f"k{number}", os.urandom(500_000).hex(), 30))
+        member.stop()
+        (member.data_dir / "lost+found").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 30_000_000))
+        assert (done := replace_from(member)).returncode == 0, done.stderr
+        (member.data_dir / "lost+found").unlink()
+        assert list(member.data_dir.glob("before-*/VERSION"))
+        member.start()
+        wait_for("it serves", lambda: serves(member))
+        assert post(member, "/v3/kv/range", {"key": "AA==", "range_end": "AA==", "count_only": True}, 30)["count"] == "60"
+        member.kill()

@@ -85,7 +85,7 @@ def flip_an_applied_record_everywhere(cluster):
     for member in cluster.members:
         member.kill()
     paths = [flip(member, "old") for member in cluster.members]
-    assert "Recover from" in succeeds("survivor", *(str(member.data_dir) for member in cluster.members))
+    assert "The best source is" in succeeds("restore", "--dry-run", f"--data-dir={cluster.members[0].data_dir}")
     cluster.start()
     for member, path in zip(cluster.members, paths):
         wait_for_line(member, rf"event=log_damage_skipped path={re.escape(str(path))} offset=\d+")
@@ -254,7 +254,7 @@ def test_an_entry_that_stops_all_members_is_named_and_voided(cluster):
     for member in cluster.members:
         member.kill()
     with Cluster(cluster.program, nodes=1, starts=False) as restored:
-        demand_void(restore_alone(restored, "restore", str(archive)))
+        demand_void(restore_alone(restored, "restore", "--drill", str(archive)))
 
 
 def make_key(cluster, name):

@@ -20,6 +20,7 @@ from tests.system.s3.s3_servers import REGION, USER, Moto, fetch_moto
 PAGE = "docs/guides/hosts.md"
 BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
 HUB = "10.0.0.254"
+ARCHIVE = "s3://backups/keel"
 
 
 class Page:
@@ -95,7 +96,7 @@ def follow_page(hosts):
     page = Page(hosts)
     for title in ("start the cluster", "join", "use the cluster", "be the application", "make a token"):
         page.run_step(title)
-    e.put("recovery.key", a.run("cat /etc/keel/recovery.key").encode())
+    e.put("recovery.key", a.run("cat recovery.key").encode())
     with Load([a, c], writers=2, readers=1, pause_s=0.02, credentials=root_credentials(a)) as load:
         load.wait_writes(20)
         b.lose()
@@ -115,7 +116,7 @@ def follow_page(hosts):
     for host in (a, c, d):
         host.run("systemctl is-enabled keeld; systemctl kill --signal=KILL keeld; rm -r /var/lib/keel/data")
     page.run_step("restore")
-    a.run(f"keelctl cluster join 10.0.0.5 --token {page.token}")
+    page.run_step("join the new cluster")
     load.credentials = root_credentials(e)  # Those of the lost hosts have ended with their cluster.
     load.demand_nothing_lost([e, a])
     assert "s3://backups/keel" in e.run("keelctl settings list")
@@ -129,28 +130,38 @@ class SharedMoto(Moto):
         return [*super().command(), "--host=0.0.0.0"]  # in the test's own network
 
 
-def run_hosts(keeld, keelctl, folder):
+@contextlib.contextmanager
+def booted_hosts(names, keeld, keelctl, folder):
     with contextlib.ExitStack() as stack:
         s3 = stack.enter_context(SharedMoto())
         variables = {"AWS_ENDPOINT_URL": f"http://{HUB}:{s3.port}", "AWS_REGION": REGION, "AWS_S3_ADDRESSING_STYLE": "path",
                      "AWS_ACCESS_KEY_ID": USER.access_key, "AWS_SECRET_ACCESS_KEY": USER.secret_key,
                      "KEEL_ELECTION_TIMEOUT": 3000, "KEEL_ELECTION_TIMEOUT_MIN": 3000}
-        hosts = {name: stack.enter_context(BootedHost(name, f"10.0.0.{number}", folder)) for number, name in enumerate("abcde", 1)}
+        hosts = {name: stack.enter_context(BootedHost(name, f"10.0.0.{number}", folder)) for number, name in enumerate(names, 1)}
         for host in hosts.values():
             host.put("/etc/keel/keeld.env", "".join(f"{name}={value}\n" for name, value in variables.items()).encode())
             for name, path in (("keeld", keeld), ("keelctl", keelctl)):
                 host.put(f"/usr/local/bin/{name}", pathlib.Path(path).read_bytes(), "755")
+        yield hosts
+
+
+def run_hosts(*arguments):
+    with booted_hosts("abcde", *arguments) as hosts:
         follow_page(hosts)
 
 
-@pytest.mark.usefixtures("root")
-def test_the_guide_loses_no_acknowledged_write(keeld, tmp_path):
+def run_with_own_network(module, keeld, folder):
     """The threads of gRPC cannot change their network, so a new process does the work. The hosts end with it."""
     fetch_moto()
     with own_network():
         command("ip", "address", "add", f"{HUB}/24", "dev", "hub")
         subprocess.run(["setpriv", "--pdeathsig=KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
-                        sys.executable, "-B", "-m", __name__, keeld, program_path("keelctl"), tmp_path], check=True)
+                        sys.executable, "-B", "-m", module, keeld, program_path("keelctl"), folder], check=True)
+
+
+@pytest.mark.usefixtures("root")
+def test_the_guide_loses_no_acknowledged_write(keeld, tmp_path):
+    run_with_own_network(__name__, keeld, tmp_path)
 
 
 if __name__ == "__main__":

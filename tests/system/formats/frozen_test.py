@@ -83,7 +83,7 @@ def test_a_data_directory_opens_and_continues_its_archive(sample, expected):
     keys = sample.keys()
     sample.await_archive()
     assert sample.member.stop() == 0
-    sample.restore("restore", sample.archive)
+    sample.restore("restore", "--drill", sample.archive)
     assert sample.keys() == dict(without_release(keys.items()))
 
 
@@ -111,10 +111,10 @@ def test_a_snapshot_is_restored(sample, expected):
 def test_an_archive_is_restored(sample, expected):
     sample.keelctl("archive", "verify", sample.archive, *sample.key_flags)
     contents = expected["contents"]
-    sample.restore("restore", sample.archive, f"--to={expected['old revision']}")
+    sample.restore("restore", "--drill", sample.archive, f"--to={expected['old revision']}")
     expect_same(sorted(sample.keys().items()), contents["old keys"], "old keys")
     sample.member.kill()
-    point = json.loads(sample.restore("restore", sample.archive, "-w", "json"))
+    point = json.loads(sample.restore("restore", "--drill", sample.archive, "-w", "json"))
     assert point["revision"] == contents["revision"]
     # A restored cluster has new revisions, and so another hash. But the replay has compared its state with the sample's.
     assert point["checkedIndex"] > point["index"] - point["entries"]

@@ -191,9 +191,9 @@ def test_a_certificate_without_a_user_is_named_before_and_after_the_lockout(clus
 
 @pytest.mark.cluster(nodes=1, make=TlsCluster)
 def test_a_wrong_file_is_not_taken_for_a_lost_cluster(cluster):
-    for command in "doctor", "status", "survivor":
+    for command in ["doctor"], ["status"], ["restore", "--dry-run"]:
         for path in cluster.directory, cluster.directory / "missing.pem":
-            result = call(cluster, command, f"--cacert={path}", code=CODES["error"])
+            result = call(cluster, *command, f"--cacert={path}", code=CODES["error"])
             assert result.stdout == ""
             assert f"cannot read {path}" in result.stderr
 
@@ -203,7 +203,7 @@ def test_a_key_from_a_pipe_is_not_taken_for_a_lost_cluster(cluster):
     pipe = cluster.directory / "pipe"
     os.mkfifo(pipe)
     with subprocess.Popen(["timeout", "60", "cp", cluster.authority.path("client.key"), pipe]):
-        assert "has a majority" in call(cluster, "survivor", f"--key={pipe}", code=CODES["error"]).stderr
+        assert "has a majority" in call(cluster, "restore", "--dry-run", f"--key={pipe}").stdout
 
 
 @pytest.mark.cluster(nodes=2, starts=False, extra=["--listen-client-http-urls=http://127.0.0.1:0"])
@@ -211,9 +211,9 @@ def test_a_port_without_http_is_not_taken_for_a_lost_cluster(cluster):
     for member in cluster.members:
         member.start()
     wait_for("a successful put", lambda: cluster.run_client(KEELCTL, "put", "a", "b").returncode == 0)
-    assert "has a majority" in call(cluster, "survivor", code=CODES["error"]).stderr
+    assert "has a majority" in call(cluster, "restore", "--dry-run").stdout
     cluster.members[1].kill()
-    wait_for("the advice to recover", lambda: "Recover from" in cluster.run_client(KEELCTL, "survivor").stdout)
+    wait_for("the advice to recover", lambda: "runs without a majority" in cluster.run_client(KEELCTL, "restore", "--dry-run").stdout)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

@@ -194,7 +194,7 @@ def test_a_snapshot_in_the_format_of_etcd_brings_the_tables_back(cluster):
     assert cluster.etcdctl("snapshot", "save", str(path)).returncode == 0
     member.stop()
     shutil.rmtree(member.data_dir)
-    succeeds("restore", str(path), f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}",
+    succeeds("restore", "--drill", str(path), f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}",
              "--initial-cluster-token=test")
     cluster.start()
     assert txn(member, insert(user=3))["responses"][0]["response_insert"]["number"] == "1001"

@@ -100,7 +100,7 @@ def test_one_volume_brings_the_cluster_back_twice_and_the_value_can_stay(pods):
     for old_volumes_return in (True, False):
         for pod in others:
             pod.delete()
-        lost = survivor.wait_output(r"Recover from keel-1\. .* id (\w+)", "survivor")[1]
+        lost = survivor.wait_output(r"The best source is keel-1, of the cluster (\w+)", "restore", "--dry-run")[1]
         survivor.wait_output("no-quorum|no-leader", "doctor", "--command-timeout=2s")
         survivor.delete()
         manifests = render(f"tls.create=false,recover=keel-1/{lost}")
@@ -118,7 +118,7 @@ def test_one_volume_brings_the_cluster_back_twice_and_the_value_can_stay(pods):
     for pod in (survivor, *others):
         pod.create(manifests)
         wait_for("the member starts", lambda: "event=started" in pod.log(), WAIT_S)
-        assert "event=new_cluster" not in pod.log()
+        assert "Restored" not in pod.log()
     wait_for_one_cluster(pods, "last")
 
 

@@ -269,7 +269,7 @@ def test_standbys_and_restores_keep_deadlines(keel):
         assert read(cold, "new") == wanted["new"]
     check_restore(keel, ["snapshot", "restore", file, "--bump-revision=1000"], wanted)
     wait_until_archived(keel)
-    check_restore(keel, ["restore", archive, f"--to={revision}"], wanted)
+    check_restore(keel, ["restore", "--drill", archive, f"--to={revision}"], wanted)
     # This undo finds the old version only in the archive.
     keelctl(keel, "del new")
     keelctl(keel, f"compaction {revision_of(keel)}")

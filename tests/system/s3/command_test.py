@@ -75,7 +75,7 @@ def test_an_archive_is_checked_restored_and_pruned(cluster):
     assert {"marker"} <= {name for one in cluster.proxy.done("list") for name in one.query}, (
         "the listings of folders and of objects have several pages")
     assert "complete and consistent" in cluster.succeeds("archive", "verify", archive)
-    with cluster.restored_by_keelctl("restore", archive, f"--to={revision - 3}") as member:
+    with cluster.restored_by_keelctl("restore", "--drill", archive, f"--to={revision - 3}") as member:
         assert load.check_state(member) == load.acknowledged - 3, "restored writes"
 
     cluster.succeeds("settings", "set", "archive-daily-bases", "0")

@@ -34,7 +34,7 @@ def test_the_guide_brings_back_an_archive_that_an_attacker_has_hidden(cluster):
     # Debian's tools come before any others of these names.
     environment = cluster.environment | variables_of(store.admin) | {
         "PATH": f"{os.path.dirname(KEELCTL)}:/usr/bin:{os.environ['PATH']}", "AWS_ENDPOINT_URL": store.url,
-        "AWS_EC2_METADATA_DISABLED": "true", "BUCKET": LOCKED, "COPY": str(copy), "KEY_FILE": key_file}
+        "AWS_EC2_METADATA_DISABLED": "true", "BUCKET": LOCKED, "COPY": str(copy), "KEY": key_file}
 
     def attack():
         cluster.start(f"--archive={archive}")

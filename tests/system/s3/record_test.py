@@ -109,7 +109,7 @@ def test_a_restored_cluster_hides_neither_a_sibling_nor_a_parent_that_has_gone_o
     moved = f"{cluster.folder}/moved"
     write_and_archive(cluster, 5)
     for address in (moved, moved, cluster.archive):
-        with cluster.restored_by_keelctl("restore", cluster.archive) as member:
+        with cluster.restored_by_keelctl("restore", "--drill", cluster.archive) as member:
             cluster.members[0].stop()  # it writes a manifest
             cluster.start()
             cluster.succeeds("settings", "set", "archive", address, f"--endpoints={member.endpoint}")
@@ -124,7 +124,7 @@ def test_a_restored_cluster_does_not_drop_the_encryption_of_its_backups_by_mista
     key = encrypt(cluster).replace("archive-", "", 1)
     cluster.start()
     write_and_destroy(cluster, 5)
-    with cluster.restored_by_keelctl("restore", cluster.archive, key) as member:
+    with cluster.restored_by_keelctl("restore", "--drill", cluster.archive, key) as member:
         command = ("settings", "set", "archive", f"{cluster.folder}/moved", f"--endpoints={member.endpoint}")
         assert "earlier backups were encrypted" in cluster.fails(*command)
         cluster.succeeds("settings", "reset", "archive", command[-1])
@@ -177,7 +177,7 @@ def test_a_booted_copy_of_a_disk_is_a_fork_and_does_not_take_over(cluster):
     assert "archive-forked" in cluster.findings()
     own, foreign = re.findall(r"event=archive_forked timeline=(\w+) other=(\w+)", production.log())[-1]
     for timeline in (own, foreign):
-        with cluster.restored_by_keelctl("restore", cluster.archive, f"--timeline={timeline}") as member:
+        with cluster.restored_by_keelctl("restore", "--drill", cluster.archive, f"--timeline={timeline}") as member:
             assert (cluster.load.check_state(member), member.has("test", "only in the copy")) == (10, timeline == foreign), timeline
 
     assert "add --yes" in cluster.fails("archive", "drop-fork", cluster.archive, f"--timeline={foreign}")

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.cluster(make=S3Cluster, nodes=1, extra=[STEADY_LEADER,
 
 def restore_in_place(cluster, *flags):
     member = cluster.members[0]
-    cluster.succeeds("restore", cluster.archive, f"--name={member.name}", f"--data-dir={member.data_dir}",
+    cluster.succeeds("restore", "--drill", cluster.archive, f"--name={member.name}", f"--data-dir={member.data_dir}",
                      f"--initial-cluster={cluster.initial}", "--initial-cluster-token=test", *flags)
     cluster.start()
 
@@ -55,7 +55,7 @@ def test_a_restored_member_acknowledges_no_write_while_it_has_the_only_copy(clus
     write_and_destroy(cluster, 5)
     with cluster.beside(STEADY_LEADER, nodes=3, starts=False) as first:
         endpoint = f"--endpoints={first.endpoint}"
-        cluster.succeeds("restore", cluster.archive, f"--name={first.name}", f"--data-dir={first.data_dir}",
+        cluster.succeeds("restore", "--drill", cluster.archive, f"--name={first.name}", f"--data-dir={first.data_dir}",
                          f"--initial-cluster={first.cluster.initial}", "--initial-cluster-token=test")
         for _ in range(2):
             first.start()
@@ -81,7 +81,7 @@ def test_a_second_restore_repeats_no_revision(cluster, kind):
     if kind == "snapshot":
         cluster.succeeds("snapshot", "save", source := f"{cluster.folder}/one.keel")
     cluster.destroy()
-    for restore in (lambda: cluster.restored_by_keelctl("restore", source), lambda: cluster.beside(f"--restore-from={source}")) * 2:
+    for restore in (lambda: cluster.restored_by_keelctl("restore", "--drill", source), lambda: cluster.beside(f"--restore-from={source}")) * 2:
         with restore() as member:
             assert cluster.load.check_state(member) == 5, "restored writes"
             assert revision_of(member) > seen, "no revision is used twice"
@@ -100,7 +100,7 @@ def test_a_revision_of_a_restored_cluster_is_a_moment(cluster):
     revision = write_and_archive(cluster, 5)
     write_and_archive(cluster, 5)
     assert cluster.succeeds("get", "load/count", f"--rev={revision}", "--print-value-only") == "10\n"
-    with cluster.restored_by_keelctl("restore", cluster.archive, f"--to={revision}") as member:
+    with cluster.restored_by_keelctl("restore", "--drill", cluster.archive, f"--to={revision}") as member:
         assert cluster.load.check_state(member) == 10, "restored writes"
 
 

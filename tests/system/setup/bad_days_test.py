@@ -4,7 +4,6 @@ import json
 import shutil
 import signal
 import subprocess
-import time
 
 import pytest
 
@@ -13,14 +12,8 @@ from tests.support.settings import program_path
 from tests.support.site import ENVIRONMENT, keelctl
 
 
-def recover(host, **options):
-    return keelctl("cluster", "recover", "--yes", f"--dir={host.folder}", **options)
-
-
-def start(host):
-    """Does not wait for a majority."""
-    script = 'cd "$1" && exec flock keeld.pid sh -c \'echo $$ >keeld.pid; exec "$0" --flagfile=keeld.flags >>keeld.log 2>&1\' "$0"'
-    return subprocess.Popen(["sh", "-c", script, program_path("keeld"), host.folder], env=ENVIRONMENT, stdin=subprocess.DEVNULL)
+def recover(host, *words, **options):
+    return keelctl("restore", "--replace", f"--dir={host.folder}", *words, **options)
 
 
 def at(host, *words, **options):
@@ -37,9 +30,7 @@ def test_old_members_that_return_after_a_recovery_stop_serving(site):
     a, b, c = site.start("abc")
     a.ctl("put", "k", "old")
     at(a, "get", "k")
-    keelctl("cluster", "recover", f"--dir={a.folder}", fails="add --yes")
-    recover(a, fails="nothing has changed: the recovery was refused, because a majority of the cluster answered")
-    assert at(a, "get", "k") == "k\nold\n" and "force" not in (a.folder / "keeld.flags").read_text()
+    recover(a, fails="takes writes")
     for host in (b, c):
         host.kill()
     assert "keelctl cluster join" in recover(a)
@@ -47,34 +38,23 @@ def test_old_members_that_return_after_a_recovery_stop_serving(site):
     assert "only one voter" in a.doctor()
 
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("the old cluster is fenced", lambda: is_fenced(b) and is_fenced(c), 120)
     at(b, "put", "k", "lost", fails="is fenced")
     wait_for("doctor names them", lambda: all(f"127.0.0.1:{host.port + 1}" in a.doctor() for host in (b, c)), 60)
-    recover(b, fails="was going on without this one")
+    recover(b, fails="takes writes")
 
     # The fence outlasts a restart without the new cluster, keeps the data, and root can lift it.
     for host in (a, b, c):
         host.kill()
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("it is still fenced", lambda: is_fenced(b), 120)
     c.kill()
-    recover(b, fails="run `keelctl switchover undo`")
+    recover(b, fails="was fenced")
+    c.start()
     b.ctl("switchover", "undo")
     assert b.ctl("get", "k") == "k\nold\n"
-
-
-def test_a_killed_recovery_forces_no_cluster_at_a_later_start(site):
-    a, b = site.start("ab")
-    for host in (a, b):
-        host.kill()
-    with open(a.folder / "keeld.flags", "a", encoding="utf-8") as flags:
-        flags.write(f"--force-new-cluster-until={int(time.time())}\n")
-    start(a)
-    wait_for("it runs", lambda: a.log().count("event=started") == 2, 120)
-    b.init()
-    assert a.names() == ["a", "b"]
 
 
 def test_a_second_recovery_also_ends_the_first_cluster(site):
@@ -89,7 +69,7 @@ def test_a_second_recovery_also_ends_the_first_cluster(site):
     site["d"].kill()
     recover(a)
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("the first cluster is fenced", lambda: is_fenced(b), 120)
     assert at(a, "get", "k") == "k\n2\n"
 
@@ -110,7 +90,7 @@ def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(sit
     said = a.restore(backup, *words[:1])
     assert (str(archive) in at(a, "settings", "list")) == bool(words) == ("this is a drill" not in said)
     for host in (b, c):
-        start(host)
+        host.start()
     if has_proof:
         wait_for("the old cluster is fenced", lambda: is_fenced(b), 120)
         return
@@ -133,7 +113,7 @@ def test_a_restore_on_a_new_host_ends_the_old_cluster_with_the_recovery_key(site
     site["e"].restore(site.folder / "backup.keel", "--replace", f"--recovery-key={key}")
     a.join(site["e"].invite())
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("the old cluster is fenced", lambda: is_fenced(b), 120)
 
 
@@ -148,7 +128,7 @@ def test_a_removed_host_cannot_end_the_cluster_with_the_key_of_the_ca(site):
     shutil.rmtree(thief.folder / "data")
     keelctl("restore", site.folder / "backup.keel", "--replace", f"--dir={thief.folder}", f"--address={a.endpoint}")
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("they have called the thief", lambda: all("no member has vouched" in host.log() for host in (b, c)), 120)
     at(b, "put", "k", "goes on")
     assert "cluster_replaced" not in b.log() + c.log()
@@ -164,7 +144,7 @@ def test_a_member_that_has_missed_a_removal_believes_no_proof_of_the_removed_hos
     for host in (a, b):
         host.send(signal.SIGSTOP)
     recover(thief)
-    start(replica)
+    replica.start()
     wait_for("the replica has the proof", lambda: "has replaced" in replica.log(), 120)
     for host in (a, b):
         host.send(signal.SIGCONT)
@@ -184,7 +164,7 @@ def test_a_cluster_archives_again_after_its_fence_is_lifted(site):
         host.kill()
     recover(a)
     for host in (b, c):
-        start(host)
+        host.start()
     wait_for("both have set the fence", lambda: all("cluster_replaced" in host.log() for host in (b, c)), 120)
     a.kill()
     at(b, "switchover", "undo")
@@ -266,7 +246,7 @@ def test_no_text_of_the_cluster_becomes_a_flag_or_a_command(site):
 def test_a_removed_member_exits_for_good(site):
     a, b = site.start("ab")
     b.kill()
-    member = start(b)
+    member = b.start()
     a.ctl("get", "k")
     a.ctl("member", "remove", "b")
     assert member.wait() == 2, "systemd does not restart a member that exits with this code"

@@ -145,13 +145,13 @@ def test_a_read_replica_serves_reads_and_watches_and_never_votes(site):
     a.ctl("put", "shop/k", "alone")
 
 
-def test_a_member_that_refuses_the_certificate_counts_as_running(site):
+def test_a_member_with_another_ca_counts_as_running(site):
     a, b = site.start("ab")
     b.kill()
     keelctl("cert", f"--dir={site.folder}/other")
     for name in ("ca.pem", "ca.key"):
         shutil.copy(site.folder / "other" / name, b.folder / "ca")
-    keelctl("cluster", "recover", "--yes", f"--dir={b.folder}", fails="a majority of the cluster answered")
+    b.restore("--replace", fails="2 of 2 voters are intact")
     assert a.is_running()
 
 
@@ -162,12 +162,8 @@ def test_a_read_replica_continues_a_lost_cluster_with_the_recovery_key(site):
     r.ctl("get", "k", f"--endpoints={r.endpoint}")
     assert " replica " in r.ctl("status")
     a.kill()
-    keelctl("cluster", "recover", "--yes", f"--dir={r.folder}", fails="lacks the key of the CA")
-    r.kill()
-    assert "Recover from r" in keelctl("survivor", r.folder)
-    keelctl("snapshot", "save", site.folder / "saved", f"--data-dir={r.folder}/data")
-    shutil.rmtree(r.folder / "data")
-    assert "its clients trust it" in r.restore(site.folder / "saved", "--replace", f"--recovery-key={a.folder}/recovery.key")
+    r.restore("--replace", fails="lacks the key of the CA")
+    assert "its clients trust it" in r.restore("--replace", f"--recovery-key={a.folder}/recovery.key")
     site["b"].join(r.invite())
     assert site["b"].ctl("get", "k") == "k\nv\n" and " replica " not in r.ctl("status")
 

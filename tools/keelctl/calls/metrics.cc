@@ -94,6 +94,19 @@ std::map<std::string, double> Metrics::ByLabel(std::string_view name,
   return out;
 }
 
+std::vector<Metrics::Sample> Metrics::Samples(
+    std::string_view name, std::initializer_list<std::string_view> labels) const {
+  std::vector<Sample> samples;
+  const std::string start = std::string(name) + "{";
+  for (auto at = values_.lower_bound(start); at != values_.end() && at->first.starts_with(start);
+       ++at) {
+    Sample& sample = samples.emplace_back(Sample{.labels = {}, .value = at->second});
+    for (const std::string_view label : labels)
+      sample.labels.push_back(LabelOf(at->first, label).value_or(""));
+  }
+  return samples;
+}
+
 std::string Metrics::Label(std::string_view name, std::string_view label) const {
   const std::map<std::string, double> samples = ByLabel(name, label);
   return samples.empty() ? "" : samples.begin()->first;

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "tools/keelctl/calls/calls.h"
@@ -29,6 +30,13 @@ class Metrics {
   // Returns a metric's value for each value of `label`, such as the round trip for each peer.
   [[nodiscard]] std::map<std::string, double> ByLabel(std::string_view name,
                                                       std::string_view label) const;
+  // Returns the values of some labels, and the number, for each sample of a metric.
+  struct Sample {
+    std::vector<std::string> labels;
+    double value = 0;
+  };
+  [[nodiscard]] std::vector<Sample> Samples(std::string_view name,
+                                            std::initializer_list<std::string_view> labels) const;
   // Returns a label of a metric that has one sample, or an empty string.
   [[nodiscard]] std::string Label(std::string_view name, std::string_view label) const;
   [[nodiscard]] bool empty() const { return values_.empty(); }

@@ -187,8 +187,7 @@ ExitCode Refuse(Terminal* terminal, ExitCode code, const std::string& words) {
 bool WorksWithoutProfile(const Command& command) {
   constexpr std::string_view kStarts[] = {
       "archive ", "cert",    "cluster init",     "cluster join",    "completion",      "demo",
-      "man",      "restore", "snapshot restore", "snapshot status", "snapshot verify", "survivor",
-      "version"};
+      "man",      "restore", "snapshot restore", "snapshot status", "snapshot verify", "version"};
   return std::ranges::any_of(
       kStarts, [&](std::string_view start) { return command.name.starts_with(start); });
 }

@@ -178,7 +178,7 @@ class Tour {
   DemoCluster& cluster_;
   Environment environment_;
   std::string console_;
-  const Table<DemoOrder> orders_{"shop/orders", {IndexOn(&DemoOrder::user)}};
+  const keel::Table<DemoOrder> orders_{"shop/orders", {IndexOn(&DemoOrder::user)}};
   const Queue<DemoShipment> shipping_{"shop/shipping"};
 };
 
@@ -301,9 +301,14 @@ Status Tour::Restore() {
     if (error) return ErrnoStatus(error.value(), "deleting the data of " + member.name);
   }
   std::ranges::sort(peers);
-  const std::vector<std::string> words = {"restore", cluster_.archive(), "--name=n1",
+  const std::vector<std::string> words = {"restore",
+                                          cluster_.archive(),
+                                          "--replace",
+                                          "--force",
+                                          "--name=n1",
                                           "--data-dir=" + cluster_.directory() + "/n1",
                                           "--initial-cluster=" + Join(peers, ",")};
+  Say("The tour knows that all members are gone, so --force skips the wait for signs of life.");
   Echo(Join(words, " \\\n    "));
   if (RunLine(words, environment_, &terminal_) != ExitCode::kSuccess)
     return interrupt::StopRequested() ? Cancelled("interrupted") : Aborted("the restore failed");

@@ -12,11 +12,19 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/fs/read_file.h"
+#include "base/numbers.h"
 #include "base/process/command_output.h"
 #include "base/text.h"
+#include "base/timestamp.h"
+#include "net/io/system_clock.h"
 #include "net/io/url.h"
+#include "server/backup/restore/data_exchange.h"
+#include "server/backup/restore/staging_directory.h"
 #include "server/node/members/membership.h"
+#include "server/node/storage/member_files.h"
+#include "server/storage/encryption/master_key.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/program.h"
@@ -29,24 +37,10 @@ namespace keel::ctl {
 namespace {
 
 constexpr char kFlagsFile[] = "keeld.flags";
-constexpr char kRestoreComment[] = "# Restored from ";
-constexpr char kStagedFlagsFile[] = "keeld.flags.staged";
+constexpr char kStagedFolder[] = "next";
+constexpr char kStagedFlagsFile[] = "next/keeld.flags";
 constexpr std::chrono::milliseconds kStartPollInterval(100);
 constexpr std::chrono::seconds kStartNoteInterval(10);
-
-// keelctl chooses the flags that begin with these words, or leaves them out on purpose.
-constexpr std::string_view kOwnFlags[] = {
-    "--name=",         "--data-dir",        "--listen-client-urls", "--listen-peer-urls",
-    "--advertise-",    "--initial-cluster", "--initial-advertise-", "--ca-dir",
-    "--cert-validity", "--restore-",        "--force-new-",         "--moved-",
-    "--discovery-"};
-
-bool IsOperatorsFlag(std::string flag) {
-  std::ranges::replace(flag, '_', '-');
-  return flag.starts_with("--") && flag.find('\n') == std::string::npos &&
-         std::ranges::none_of(kOwnFlags,
-                              [&](std::string_view own) { return flag.starts_with(own); });
-}
 
 bool PathExists(const std::string& path) { return access(path.c_str(), F_OK) == 0; }
 
@@ -68,8 +62,6 @@ Status CheckPlain(const Host::Cluster& cluster) {
                             "or remove that member");
 }
 
-std::string RestoreComment(const std::string& backup) { return kRestoreComment + Quote(backup); }
-
 }  // namespace
 
 Result<std::unique_ptr<Host>> Host::Open(const CommandContext& context) {
@@ -77,15 +69,14 @@ Result<std::unique_ptr<Host>> Host::Open(const CommandContext& context) {
   KEEL_RETURN_IF_ERROR(host->Prepare());
   KEEL_RETURN_IF_ERROR(host->ReadFlags());
   const std::string other_data = host->FlagValue("data-dir");
-  if (!host->is_set_up() && !host->flags_.empty() &&
+  if (!host->is_set_up() && host->flags_.has_file() &&
       (other_data.empty() || PathExists(other_data + "/VERSION"))) {
     return FailedPrecondition(host->PathOf(kFlagsFile) +
                               " belongs to a member that was set up by hand: stop that member and "
                               "move the file away, or use another --dir");
   }
-  // An earlier command was killed between making the data and committing the flags.
-  if (host->HasData() && PathExists(host->PathOf(kStagedFlagsFile)))
-    KEEL_RETURN_IF_ERROR(host->Commit());
+  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(host->data_dir_));
+  if (host->IsStagedForData()) KEEL_RETURN_IF_ERROR(host->Commit());
   if (host->HasData() && !host->is_set_up()) {
     return FailedPrecondition(host->data_dir_ + " has a member's data, but " +
                               host->PathOf(kFlagsFile) +
@@ -94,25 +85,39 @@ Result<std::unique_ptr<Host>> Host::Open(const CommandContext& context) {
   return host;
 }
 
+Result<std::unique_ptr<Host>> Host::OpenToRead(const CommandContext& context) {
+  std::unique_ptr<Host> host(new Host(context));
+  if (!host->uses_systemd_) {
+    std::error_code ignored;  // the directory need not exist
+    host->directory_ = std::filesystem::weakly_canonical(context.flags().Text("dir"), ignored);
+    host->data_dir_ = host->PathOf("data");
+  }
+  KEEL_RETURN_IF_ERROR(host->ReadFlags());
+  if (!host->FlagValue("data-dir").empty()) host->data_dir_ = host->FlagValue("data-dir");
+  return host;
+}
+
 Host::~Host() {
   if (lock_ < 0) return;
-  if (!HasData()) unlink(PathOf(kStagedFlagsFile).c_str());
+  std::error_code ignored;
+  // A failed exchange of the data is finished later, and then needs the staged files.
+  if (!IsStagedForData() && !PathExists(data_dir_ + "/next"))
+    std::filesystem::remove_all(PathOf(kStagedFolder), ignored);
   close(lock_);
+}
+
+// Each new cluster has a token of its own.
+bool Host::IsStagedForData() const {
+  const std::string token = restore::ReadClusterToken(data_dir_);
+  return HasData() && !token.empty() &&
+         std::ranges::count(Split(ReadFile(PathOf(kStagedFlagsFile)).value_or(""), '\n'),
+                            "--initial-cluster-token=" + token) > 0;
 }
 
 Status Host::Prepare() {
   const std::vector<std::string>& words = context_.words();
-  extra_flags_.assign(words.begin() + static_cast<ptrdiff_t>(context_.arguments().before_dashes),
-                      words.end());
-  for (const std::string& flag : extra_flags_) {
-    if (IsOperatorsFlag(flag)) continue;
-    if (flag.starts_with("--force-new-cluster")) {
-      return InvalidArgument("to continue from this member alone, use `keelctl cluster recover`");
-    }
-    return InvalidArgument("cannot pass " + Quote(flag) +
-                           " to keeld: write --NAME=VALUE, and leave the flags for names, "
-                           "addresses, the CA and restores to keelctl");
-  }
+  KEEL_RETURN_IF_ERROR(flags_.SetAdded(
+      {words.begin() + static_cast<ptrdiff_t>(context_.arguments().before_dashes), words.end()}));
   KEEL_ASSIGN_OR_RETURN(keeld_, FindProgram("keeld", context_.Variable("PATH")));
   if (uses_systemd_) {
     KEEL_ASSIGN_OR_RETURN(service_, KeeldService::OfSystemd(keeld_));
@@ -144,7 +149,7 @@ Status Host::Prepare() {
 Status Host::ReadFlags() {
   const Result<std::string> text = ReadFile(PathOf(kFlagsFile));
   if (!text.ok()) return text.status().code() == Code::kNotFound ? Status() : text.status();
-  flags_ = Split(*text, '\n');
+  flags_.SetFile(*text);
   if (!is_set_up()) return {};
   // A copy of the directory would start a second process on the files of the original.
   if (FlagValue("ca-dir") != PathOf("ca")) {
@@ -163,28 +168,14 @@ Status Host::ReadFlags() {
   return {};
 }
 
-std::string Host::FlagValue(const std::string& name) const {
-  const std::string start = "--" + name + "=";
-  std::string value;
-  for (const auto* lines : {&flags_, &extra_flags_}) {
-    for (const std::string& line : *lines) {
-      if (Trim(line).starts_with(start)) value = Trim(line).substr(start.size());
-    }
-  }
-  return value;
-}
-
 bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
 
-bool Host::WasRestored() const { return HasFlag(kRestoreComment); }
-
-bool Host::WasRestoredFrom(const std::string& backup) const {
-  return std::ranges::count(flags_, RestoreComment(backup)) > 0;
-}
-
-bool Host::HasFlag(std::string_view start) const {
-  const auto matches = [start](const std::string& flag) { return Trim(flag).starts_with(start); };
-  return std::ranges::any_of(flags_, matches) || std::ranges::any_of(extra_flags_, matches);
+Result<std::string> Host::LoadEncryptionKey() const {
+  PosixFileSystem files;
+  return encryption::LoadKey(
+      &files,
+      {.file = FlagValue("encryption-key-file"), .command = FlagValue("encryption-key-command")},
+      interrupt::StopRequested);
 }
 
 std::vector<std::string> Host::ReadFormerEndpoints() const {
@@ -196,38 +187,20 @@ std::vector<std::string> Host::ReadFormerEndpoints() const {
 std::string Host::FormatFlags(const Cluster& cluster) const {
   std::vector<std::string> members = cluster.peers;
   members.push_back(member_.name + "=" + member_.peer_url());
-  std::vector<std::string> lines = {
-      "# keelctl has set up this member. Add your own flags at the end, one per line.",
-      "--name=" + member_.name,
-      "--data-dir=" + data_dir_,
-      "--ca-dir=" + PathOf("ca"),
-      "--cert-validity=" + std::to_string(cluster.cert_validity_s) + "s",
-      "--listen-client-urls=" + HttpsUrl(member_.listen_host, member_.client_port),
-      "--advertise-client-urls=" + member_.client_url(),
-      "--listen-peer-urls=" + HttpsUrl(member_.listen_host, member_.peer_port),
-      "--initial-advertise-peer-urls=" + member_.peer_url(),
-      "--initial-cluster=" + Join(members, ","),
-      "--initial-cluster-state=existing",
-      "--initial-cluster-token=" + cluster.token};
-  if (!cluster.restored_from.empty()) lines.push_back(RestoreComment(cluster.restored_from));
-  for (const std::string& line : flags_) {
-    const std::string flag(Trim(line));
-    if (IsOperatorsFlag(flag) && std::ranges::count(extra_flags_, flag) == 0) lines.push_back(flag);
-  }
-  lines.insert(lines.end(), extra_flags_.begin(), extra_flags_.end());
-  return Join(lines, "\n") + "\n";
+  return flags_.FormatWith(
+      {"# keelctl has set up this member. Add your own flags at the end, one per line.",
+       "--name=" + member_.name, "--data-dir=" + data_dir_, "--ca-dir=" + PathOf("ca"),
+       "--cert-validity=" + std::to_string(cluster.cert_validity_s) + "s",
+       "--listen-client-urls=" + HttpsUrl(member_.listen_host, member_.client_port),
+       "--advertise-client-urls=" + member_.client_url(),
+       "--listen-peer-urls=" + HttpsUrl(member_.listen_host, member_.peer_port),
+       "--initial-advertise-peer-urls=" + member_.peer_url(),
+       "--initial-cluster=" + Join(members, ","), "--initial-cluster-state=existing",
+       "--initial-cluster-token=" + cluster.token});
 }
 
 Status Host::ReplaceFlags(const std::map<std::string, std::string>& values) {
-  std::vector<std::string> lines = flags_;
-  std::erase_if(lines, [&values](const std::string& line) {
-    const std::string flag = Split(Trim(line), '=').front();
-    return flag.empty() || (flag.starts_with("--") && values.contains(flag.substr(2)));
-  });
-  for (const auto& [name, value] : values) {
-    if (!value.empty()) lines.push_back("--" + name + "=" + value);
-  }
-  KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kFlagsFile), Join(lines, "\n") + "\n", 0644));
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kFlagsFile), flags_.FormatReplacing(values), 0644));
   return ReadFlags();
 }
 
@@ -253,7 +226,7 @@ Status Host::MoveTo(const std::string& host) {
 
 // ---- setting up ----
 
-Status Host::ChooseMember(const net::Address* cluster) {
+Status Host::ReadCommandLine(const net::Address* cluster) {
   if (!is_set_up()) {
     std::array<char, 256> host_name{};
     gethostname(host_name.data(), host_name.size() - 1);
@@ -263,8 +236,25 @@ Status Host::ChooseMember(const net::Address* cluster) {
       KEEL_ASSIGN_OR_RETURN(member_.host, FindOwnHost(*cluster));
     }
   }
+  return member_.Read(context_.flags());
+}
+
+Status Host::ChooseNewMember() {
+  KEEL_RETURN_IF_ERROR(ReadCommandLine(nullptr));
+  KEEL_RETURN_IF_ERROR(CheckOperatorsFlags());
+  if (is_set_up()) KEEL_RETURN_IF_ERROR(service_->Stop());
+  return member_.CheckPorts();
+}
+
+Result<std::string> Host::SetDataAside() {
+  KEEL_RETURN_IF_ERROR(service_->Stop());
+  KEEL_ASSIGN_OR_RETURN(const auto exchange, restore::DataExchange::Begin(data_dir_));
+  return exchange->Commit(net::SystemClock());
+}
+
+Status Host::ChooseMember(const net::Address* cluster) {
   const LocalMember before = member_;
-  KEEL_RETURN_IF_ERROR(member_.Read(context_.flags()));
+  KEEL_RETURN_IF_ERROR(ReadCommandLine(cluster));
   // A keeld that an interrupted command has started may create its data at any moment.
   if (is_set_up() && !HasData()) KEEL_RETURN_IF_ERROR(service_->Stop());
   if (HasData()) return CheckUnchanged(before);
@@ -274,32 +264,12 @@ Status Host::ChooseMember(const net::Address* cluster) {
 
 // A mistake must show before a join changes the members, or a long restore begins. The real CA is
 // not known yet.
-Status Host::CheckOperatorsFlags() const {
-  if (extra_flags_.empty() && std::ranges::none_of(flags_, IsOperatorsFlag)) return {};
-  const std::string scratch = PathOf("flags-check");
-  KEEL_RETURN_IF_ERROR(RunQuietly(std::string("install -d ") +
-                                  (uses_systemd_ ? "-g keel -m 2750 -- " : "-- ") +
-                                  ShellQuote(scratch + "/ca")));
+Status Host::CheckOperatorsFlags() {
+  if (!flags_.HasOperatorsFlags()) return {};
   Cluster sample{.keys = {}, .token = "sample", .cert_validity_s = 3'600};
   KEEL_ASSIGN_OR_RETURN(sample.keys.ca, MakeCa());
   KEEL_ASSIGN_OR_RETURN(sample.keys.member, MakeMemberKey());
-  KEEL_RETURN_IF_ERROR((HostKeys{scratch, keys().mode}.Write(sample.keys)));
-  KEEL_RETURN_IF_ERROR(WriteFile(scratch + "/" + kStagedFlagsFile, FormatFlags(sample), 0644));
-  Status checked = CheckFlags(scratch);
-  std::error_code ignored;
-  std::filesystem::remove_all(scratch, ignored);
-  return checked;
-}
-
-// A restore may still be building the data directory, so the check must not look at that. Some
-// flags are commands, so it runs as the user of the service.
-Status Host::CheckFlags(const std::string& parent) const {
-  return RunQuietly((uses_systemd_ ? "cd / && setpriv --reuid=keel --regid=keel --init-groups "
-                                   : "cd " + ShellQuote(directory_) + " && ") +
-                    ShellQuote(keeld_) +
-                    " --check --flagfile=" + ShellQuote(parent + "/" + kStagedFlagsFile) +
-                    " --ca-dir=" + ShellQuote(parent + "/ca") +
-                    " --initial-cluster-state=new --data-dir=" + ShellQuote(data_dir_ + ".unused"));
+  return Stage(sample);
 }
 
 Status Host::CheckUnchanged(const LocalMember& before) const {
@@ -311,21 +281,13 @@ Status Host::CheckUnchanged(const LocalMember& before) const {
         ": give the same name and address, or another --dir for a second member. If its address "
         "has changed, use `keelctl cluster move`");
   }
-  for (const std::string& flag : extra_flags_) {
-    if (std::ranges::count(flags_, flag) > 0) continue;
-    return FailedPrecondition(fact + ": add " + flag + " to " + PathOf(kFlagsFile) +
-                              ", and restart keeld");
-  }
-  return {};
+  const std::string flag = flags_.FindNewFlag();
+  if (flag.empty()) return {};
+  return FailedPrecondition(fact + ": add " + flag + " to " + PathOf(kFlagsFile) +
+                            ", and restart keeld");
 }
 
-Status Host::UseArchiveKey(const std::string& key) {
-  if (key.empty() || HasFlag("--archive-key-file=")) return {};
-  extra_flags_.push_back("--archive-key-file=" + keys().PathOf("backup.key"));
-  return keys().WriteOne("backup.key", keel::Hex(key) + "\n");
-}
-
-Status Host::WriteProfile(std::vector<std::string> endpoints) const {
+Status Host::WriteProfile(std::vector<std::string> endpoints, const std::string& folder) const {
   endpoints.insert(endpoints.begin(), member_.client_url());
   const std::vector<std::string> profile = {"[default]",
                                             "endpoints = " + Join(endpoints, ","),
@@ -333,20 +295,70 @@ Status Host::WriteProfile(std::vector<std::string> endpoints) const {
                                             "cacert = " + PathOf("ca/ca.pem"),
                                             "cert = " + PathOf("root.pem"),
                                             "key = " + PathOf("root.pem")};
-  return WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n");
+  return WriteFile(PathOf(folder + "keelctl.conf"), Join(profile, "\n") + "\n");
+}
+
+Result<restore::RestoreOptions> Host::BeginCluster(Cluster* cluster) const {
+  // The lock on the host shows that the command which has left this behind was killed.
+  if (PosixFileSystem files; !HasData() && PathExists(data_dir_ + "/restoring")) {
+    for (const std::string& name : files.List(data_dir_).value_or(std::vector<std::string>())) {
+      if (!name.starts_with(node::kSetAsidePrefix))
+        restore::RemoveTree(&files, data_dir_ + "/" + name);
+    }
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
+  KEEL_ASSIGN_OR_RETURN(cluster->keys.member, MakeMemberKey());
+  cluster->token = "keel-" + keel::Hex(random);
+  const FlagValues& flags = context_.flags();
+  const std::string validity = flags.IsSet("cert-validity") ? "" : FlagValue("cert-validity");
+  cluster->cert_validity_s =
+      ParseNumber<int64_t>(validity.substr(0, validity.find('s')))
+          .value_or(static_cast<int64_t>(flags.DurationUs("cert-validity") / kUsPerSecond));
+  return restore::RestoreOptions{.name = member_.name,
+                                 .data_dir = data_dir_,
+                                 .initial_cluster = member_.name + "=" + member_.peer_url(),
+                                 .token = cluster->token};
 }
 
 Status Host::Stage(const Cluster& cluster) {
   KEEL_RETURN_IF_ERROR(CheckPlain(cluster));
-  KEEL_RETURN_IF_ERROR(keys().Write(cluster.keys));
-  KEEL_RETURN_IF_ERROR(WriteProfile(cluster.endpoints));
+  const std::string staged = PathOf(kStagedFolder);
+  KEEL_RETURN_IF_ERROR(RunQuietly("rm -rf -- " + ShellQuote(staged) + " && install -d " +
+                                  (uses_systemd_ ? "-g keel -m 2750 -- " : "-m 0700 -- ") +
+                                  ShellQuote(staged) + " " + ShellQuote(staged + "/ca")));
+  KEEL_RETURN_IF_ERROR(SyncDirectoryOf(staged));
+  KEEL_RETURN_IF_ERROR((HostKeys{staged, keys().mode}.Write(cluster.keys)));
+  KEEL_RETURN_IF_ERROR(WriteProfile(cluster.endpoints, std::string(kStagedFolder) + "/"));
+  KEEL_RETURN_IF_ERROR(cluster.restore.Write(staged));
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
-  return CheckFlags(directory_);
+  // A restore may still be building the data directory, so the check must not look at that. Some
+  // flags are commands, so it runs as the user of the service.
+  return RunQuietly((uses_systemd_ ? "cd / && setpriv --reuid=keel --regid=keel --init-groups "
+                                   : "cd " + ShellQuote(directory_) + " && ") +
+                    ShellQuote(keeld_) +
+                    " --check --flagfile=" + ShellQuote(PathOf(kStagedFlagsFile)) +
+                    " --ca-dir=" + ShellQuote(staged + "/ca") +
+                    " --initial-cluster-state=new --data-dir=" + ShellQuote(data_dir_ + ".unused"));
 }
 
+// Each step before the last can be repeated.
 Status Host::Commit() {
   if (uses_systemd_ && HasData())
     KEEL_RETURN_IF_ERROR(RunQuietly("chown -R keel:keel " + ShellQuote(data_dir_)));
+  const HostKeys staged{PathOf(kStagedFolder), keys().mode};
+  const std::string old_key = ReadFile(keys().PathOf("member.key")).value_or("");
+  if (is_set_up() && !old_key.empty() &&
+      old_key != ReadFile(staged.PathOf("member.key")).value_or("")) {
+    const std::string aside =
+        ShellQuote(PathOf(node::kSetAsidePrefix + restore::NameOfNow(net::SystemClock())));
+    KEEL_RETURN_IF_ERROR(RunQuietly("cd " + ShellQuote(directory_) + " && install -d -m 0700 " +
+                                    aside + " && cp -a --backup=numbered ca keeld.flags " + aside +
+                                    " && sync -f " + aside));
+  }
+  KEEL_RETURN_IF_ERROR(keys().CopyFrom(staged));
+  KEEL_ASSIGN_OR_RETURN(const std::string profile, ReadFile(staged.directory + "/keelctl.conf"));
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), profile));
+  KEEL_RETURN_IF_ERROR(WriteRestoreNote(RestoreNote::Read(staged.directory)));
   const std::string path = PathOf(kFlagsFile);
   if (std::rename(PathOf(kStagedFlagsFile).c_str(), path.c_str()) != 0)
     return ErrnoStatus(errno, path);

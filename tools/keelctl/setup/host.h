@@ -13,10 +13,13 @@
 #include <vector>
 
 #include "api/keel/setup.pb.h"
+#include "server/backup/restore/restore.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/setup/host_keys.h"
+#include "tools/keelctl/setup/keeld_flags.h"
 #include "tools/keelctl/setup/keeld_service.h"
 #include "tools/keelctl/setup/local_member.h"
+#include "tools/keelctl/setup/restore_note.h"
 
 namespace keel::ctl {
 
@@ -40,9 +43,16 @@ inline constexpr Flag kHostFlags[] = {
     kHostTimeoutFlag,
 };
 
+inline constexpr Flag kCertValidityFlag = {
+    "cert-validity", 0, FlagKind::kDuration, "90d",
+    "how long the members' certificates last; they are renewed after a third of it"};
+
 class Host {
  public:
+  // Finishes the change of the files that an earlier command has committed.
   [[nodiscard]] static Result<std::unique_ptr<Host>> Open(const CommandContext& context);
+  // Only the constant methods may be used then.
+  [[nodiscard]] static Result<std::unique_ptr<Host>> OpenToRead(const CommandContext& context);
   ~Host();
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
@@ -54,12 +64,14 @@ class Host {
   [[nodiscard]] const LocalMember& member() const { return member_; }
   [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
   [[nodiscard]] bool HasData() const;
-  [[nodiscard]] bool WasRestored() const;
-  [[nodiscard]] bool WasRestoredFrom(const std::string& backup) const;
+  [[nodiscard]] RestoreNote ReadRestoreNote() const { return RestoreNote::Read(directory_); }
+  Status WriteRestoreNote(const RestoreNote& note) const { return note.Write(directory_); }
+  // Returns keeld's key for encryption at rest, or an empty text.
+  [[nodiscard]] Result<std::string> LoadEncryptionKey() const;
   // Returns whether keeld will get a flag that begins like this.
-  [[nodiscard]] bool HasFlag(std::string_view start) const;
+  [[nodiscard]] bool HasFlag(std::string_view start) const { return flags_.Has(start); }
   // Returns the value of a flag that keeld will get, or an empty text.
-  [[nodiscard]] std::string FlagValue(const std::string& name) const;
+  [[nodiscard]] std::string FlagValue(const std::string& name) const { return flags_.Value(name); }
   // Returns the client URLs of the members that this host knew when it was set up.
   [[nodiscard]] std::vector<std::string> ReadFormerEndpoints() const;
 
@@ -67,28 +79,34 @@ class Host {
   // the one from which this host reaches `cluster`, which may be null. Unless the host has data,
   // this also stops keeld, and checks that a new one could start.
   Status ChooseMember(const net::Address* cluster);
+  // The same for a member that will replace the one on this host, so it always stops keeld.
+  Status ChooseNewMember();
+  // Stops keeld, and moves its data away. Returns the folder that has it then.
+  [[nodiscard]] Result<std::string> SetDataAside();
 
   [[nodiscard]] HostKeys keys() const { return {directory_, uses_systemd_ ? 0640U : 0600U}; }
   // Asks a voter for a new certificate of this read replica. Requires that Start() has succeeded.
   Status RenewCertificate();
-  // Gives keeld this key for its backups, unless the operator has chosen one.
-  Status UseArchiveKey(const std::string& key);
   struct Cluster {
     HostKeys::Contents keys;
     std::string token;
     int64_t cert_validity_s = 0;
     std::vector<std::string> peers = {};      // the other members, as NAME=URL
     std::vector<std::string> endpoints = {};  // their client URLs
-    std::string restored_from = {};
+    RestoreNote restore = {};
   };
-  // Writes all files, but the flags under a temporary name, until Commit().
+  // Chooses the token and the member's key of a new cluster. Returns the options that make its
+  // data.
+  [[nodiscard]] Result<restore::RestoreOptions> BeginCluster(Cluster* cluster) const;
+  // Writes all files into the folder next/. Commit() keeps a copy of the old ones in before-TIME/,
+  // and puts the new ones in their place. So does a later Open() if their data exists by then.
   Status Stage(const Cluster& cluster);
   Status Commit();
 
   // Sets flags of a host that is set up, for the next start. An empty value removes its flag.
   Status ReplaceFlags(const std::map<std::string, std::string>& values);
   // Lets keelctl on this host use this member and these others, until keeld has listed the members.
-  Status WriteProfile(std::vector<std::string> endpoints) const;
+  Status WriteProfile(std::vector<std::string> endpoints, const std::string& folder = "") const;
   // Gives the member a new host with the same ports, for the next start.
   Status MoveTo(const std::string& host);
 
@@ -97,6 +115,9 @@ class Host {
   // Starts keeld, and waits.
   Status Start(Until until = Until::kItServes);
   Status Stop() { return service_->Stop(); }
+  [[nodiscard]] bool IsRunning() { return is_set_up() && service_->IsRunning(); }
+  // Starts keeld after a failed command, and does not wait.
+  void StartAgain() { (void)service_->Start(); }
   // Calls this member as root. Requires that Start() has succeeded.
   [[nodiscard]] Calls& calls() const { return *calls_; }
   // Returns the lines that say how to use the member.
@@ -109,8 +130,9 @@ class Host {
   Status ReadFlags();
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
-  Status CheckFlags(const std::string& parent) const;
-  Status CheckOperatorsFlags() const;
+  Status ReadCommandLine(const net::Address* cluster);
+  Status CheckOperatorsFlags();
+  [[nodiscard]] bool IsStagedForData() const;
   Status CheckServes(Until until);
   [[nodiscard]] std::string ExplainFailure() const;
 
@@ -120,8 +142,7 @@ class Host {
   std::string data_dir_ = "/var/lib/keel/data";
   std::string keeld_;
   int lock_ = -1;
-  std::vector<std::string> flags_;        // the lines of keeld.flags
-  std::vector<std::string> extra_flags_;  // from the command line, after --
+  KeeldFlags flags_;
   LocalMember member_;
   std::unique_ptr<KeeldService> service_;
   std::unique_ptr<Calls> calls_;

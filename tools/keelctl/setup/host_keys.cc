@@ -25,6 +25,16 @@ Status HostKeys::Write(const Contents& contents) const {
   return WriteOne("replica.pem", contents.replica_certificate);
 }
 
+Status HostKeys::CopyFrom(const HostKeys& other) const {
+  for (const std::string name :
+       {"member.key", "ca.pem", "ca.key", "vouchers.pem", "first-members", "replica.pem"}) {
+    const Result<std::string> text = ReadFile(other.PathOf(name));
+    if (text.status().code() != Code::kNotFound) KEEL_RETURN_IF_ERROR(text.status());
+    KEEL_RETURN_IF_ERROR(WriteOne(name, text.value_or("")));
+  }
+  return {};
+}
+
 // The certificate and its key share a file, so that they are replaced together.
 Status HostKeys::WriteOperatorFiles() const {
   KEEL_ASSIGN_OR_RETURN(const api::Ca ca, ReadCa());

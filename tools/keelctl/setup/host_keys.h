@@ -24,6 +24,7 @@ struct HostKeys {
     std::string replica_certificate = {};
   };
   Status Write(const Contents& contents) const;
+  Status CopyFrom(const HostKeys& other) const;
   // An empty text deletes the file.
   Status WriteOne(const std::string& name, const std::string& text) const;
   // Every start does this, so that these files follow a replaced CA.

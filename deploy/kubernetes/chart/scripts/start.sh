@@ -1,6 +1,6 @@
 #!/bin/sh
 # Starts the member of a pod: first makes sure that the cluster knows it, then becomes keeld.
-# The arguments are flags of keeld. The StatefulSet sets POD, RELEASE, DOMAIN, RESTORE_FILE and RECOVER.
+# The arguments are flags of keeld. The StatefulSet sets POD, RELEASE, DOMAIN, RESTORE_FILE, RECOVER and RECOVER_FLAGS.
 set -eu
 trap 'exit 0' TERM
 
@@ -51,22 +51,35 @@ may_use_data() {
   return 1
 }
 
+# Makes this pod the only member of a new cluster. The arguments are those of keeld, which name the keys.
+replace_cluster() {
+  for flag do
+    shift
+    case "$flag" in
+      --archive-key-file=*) set -- "$@" "--key-file=${flag#*=}" ;;
+      --encryption-key-file=* | --encryption-key-command=*) set -- "$@" "$flag" ;;
+    esac
+  done
+  keelctl restore --replace ${RECOVER_FLAGS:-} "$@" --name="$POD" --data-dir="$data" \
+    --initial-cluster="$POD=$peer_url" --initial-cluster-token="$DOMAIN"
+}
+
 # RECOVER is POD/ID, and concerns only the volumes of the cluster with that id. Sets `role` for those.
-choose_role() {
+recover() {
   role=none
+  [ -n "${RECOVER:-}" ] || rm -f "$data".refused*
   [ -n "${RECOVER:-}" ] && has_data || return 0
   cluster=$(keeld --check "$@" | sed -n 's/.* belongs to cluster //p')
   [ -n "$cluster" ] || exit 1
+  refused="$data.refused-$cluster${RECOVER_FLAGS:-}"
   if [ "$cluster" != "${RECOVER#*/}" ]; then
     echo "recover=$RECOVER has no effect, because $POD belongs to the cluster $cluster"
   elif [ "$POD" != "${RECOVER%/*}" ]; then
     role=lost
-  else
-    role=survivor
-    # keeld ignores the flag if its last start had it too, which may have been in an earlier disaster.
-    [ -e "$data.recovered-$cluster" ] || rm -f "$data/forced"
-    touch "$data.recovered-$cluster"
-    [ ! -s "$data/forced" ] || echo "the recovery was refused: clear the value recover, and delete the pod $POD; you can set it again later"
+  elif [ -e "$refused" ] || ! replace_cluster "$@"; then
+    # Otherwise each restart would try again, until the other members happen to be out of reach.
+    touch "$refused"
+    echo "the recovery was refused: clear the value recover, and delete the pod $POD; you can set it again later"
   fi
 }
 
@@ -98,18 +111,20 @@ choose_state() {
   add_member "$member"
 }
 
+# The new cluster takes its archive from the chart's values, like a drill, and not from the snapshot.
 restore() {
   rm -rf "$data" "$data.restoring"
-  keelctl restore "$RESTORE_FILE" ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
+  keelctl restore "$RESTORE_FILE" --drill --skip-ids=1000000 ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
     --name="$POD" --data-dir="$data.restoring" --initial-cluster="$POD=$peer_url" \
     --initial-cluster-token="$DOMAIN"
   mv "$data.restoring" "$data"
 }
 
+# A crash has interrupted a recovery between the old and the new files, so the volume is not empty.
+if [ -e "$data/next/exchange" ] && [ ! -e "$data/VERSION" ]; then replace_cluster "$@"; fi
 # Further pods would each restore a cluster of their own.
 if [ -n "${RESTORE_FILE:-}" ] && [ "$POD" = "$RELEASE-0" ] && ! has_data; then restore; fi
-choose_role "$@"
-[ "$role" != survivor ] || set -- "$@" --force-new-cluster
+recover "$@"
 until read_replicas && choose_state; do sleep 1; done
 touch "$started"
 exec keeld --initial-cluster="$initial_cluster" --initial-cluster-state="$state" "$@"

@@ -14,7 +14,7 @@
 {{- fail "--force-new-cluster would apply to every pod: set recover=POD/ID instead (docs/guides/kubernetes.md)" }}
 {{- end }}
 {{- if and .Values.recover (not (regexMatch (printf "^%s-[0-9]+/[1-9a-f][0-9a-f]*$" .Release.Name) (toString .Values.recover))) }}
-{{- fail (printf "invalid recover %v: want POD/ID, with the pod and the id that keelctl survivor prints" .Values.recover) }}
+{{- fail (printf "invalid recover %v: want POD/ID, with the pod and the id that keelctl restore --dry-run prints" .Values.recover) }}
 {{- end }}
 {{- range $name, $address := dict "archive.address" .Values.archive.address "restore.from" .Values.restore.from }}
 {{- if and $address (not (hasPrefix "s3://" $address)) }}
@@ -104,6 +104,7 @@ spec:
             {{- include "keel.env" . | nindent 12 }}
             {{- with .Values.recover }}
             - {name: RECOVER, value: {{ quote . }}}
+            - {name: RECOVER_FLAGS, value: {{ ternary "--force" "" $.Values.recoverByForce | quote }}}
             {{- end }}
             {{- if .Values.backup.restore }}
             - {name: RESTORE_FILE, value: "/backups/{{ .Values.backup.restore }}"}
@@ -135,7 +136,7 @@ spec:
             httpGet: {port: metrics, path: /livez}
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: {{ if .Values.restore.from }}43200{{ else }}1800{{ end }}
+            failureThreshold: {{ if or .Values.restore.from .Values.recover }}43200{{ else }}1800{{ end }}
           livenessProbe:
             httpGet: {port: metrics, path: /livez}
             periodSeconds: 10

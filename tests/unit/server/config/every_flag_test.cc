@@ -35,7 +35,6 @@ const Example kExamples[] = {
     {"initial-cluster-state", "new", "old"},
     {"initial-cluster-token", "t"},
     {"force-new-cluster", "true", "2"},
-    {"force-new-cluster-until", "1", "soon"},
     {"moved-members", "a=10.0.0.1,b=fd00::2", "a=10.0.0.1:2380"},
     {"void-entry", "12:3", "12"},
     {"heartbeat-interval", "200", "0"},

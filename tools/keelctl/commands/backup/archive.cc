@@ -50,15 +50,6 @@ std::string DescribeGap(const backup::Gap& gap) {
          FormatTimestamp(gap.until->time_ms) + " can be restored";
 }
 
-// The newest state that has a base before it.
-backup::BasePosition EndOf(const backup::Catalogue& catalogue) {
-  const backup::Base& base = catalogue.bases.back();
-  const std::span<const backup::Run> runs = catalogue.RunsAfter(base.at.index);
-  if (runs.empty()) return base.at;
-  const backup::ArchivePosition& end = runs.back().end;
-  return {end.index, end.term, runs.back().revision, end.time_ms};
-}
-
 backup::RestoreCost CostOf(const backup::Archive& archive) {
   const std::optional<backup::Stretch> longest = archive.catalogue().LongestStretch();
   return longest.has_value() ? backup::EstimateRestore(*longest, archive.manifest.rehearsals)
@@ -83,7 +74,7 @@ std::string DescribeLosses(const backup::Manifest& manifest) {
 std::string DescribeArchive(const backup::Archive& archive) {
   const backup::Catalogue& catalogue = archive.catalogue();
   const backup::BasePosition& begin = catalogue.RecentBases().front().at;
-  const backup::BasePosition end = EndOf(catalogue);
+  const backup::BasePosition end = catalogue.End();
   std::string text = "  cluster " + Hex(catalogue.cluster_id, 1) + ", timeline " +
                      backup::TimelineName(catalogue.timeline()) + ": " +
                      std::to_string(catalogue.bases.size()) + " bases, " +
@@ -120,7 +111,7 @@ std::string DescribeArchive(const backup::Archive& archive) {
 std::string ArchiveAsJson(const backup::Archive& archive) {
   const backup::Catalogue& catalogue = archive.catalogue();
   const backup::BasePosition& begin = catalogue.RecentBases().front().at;
-  const backup::BasePosition end = EndOf(catalogue);
+  const backup::BasePosition end = catalogue.End();
   const backup::Rehearsals& last = archive.manifest.rehearsals;
   const backup::RestoreCost cost = CostOf(archive);
   return JsonObject()

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "base/timestamp.h"
 #include "server/backup/archive/verify.h"
 #include "server/backup/restore/access_changes.h"
@@ -28,7 +29,27 @@ restore::Target RestoreTargetAt(const keel::Moment& moment) {
   return {.kind = Kind::kRevision, .revision = moment.revision};
 }
 
+// Returns a text that changes with each object that a cluster of the archive's family stores.
+std::string DescribeGrowth(const backup::Archive& archive, std::span<const backup::Head> heads) {
+  const backup::Catalogue& own = archive.catalogue();
+  std::set<std::string> ends = {own.runs.empty() ? ""
+                                                 : HexNumber(own.runs.back().end.index.value())};
+  for (const backup::Head& head : heads) {
+    if (head.catalogue().family_id == own.family_id)
+      ends.insert(backup::ManifestId{head.catalogue().timelines.back()}.Name());
+  }
+  return Join(ends, " ");
+}
+
 }  // namespace
+
+Result<std::string> BackupKeyOf(const CommandContext& context) {
+  if (context.flags().IsSet("key-file") || !context.flags().IsSet("recovery-key"))
+    return KeyOf(context);
+  KEEL_ASSIGN_OR_RETURN(const auto recovery,
+                        RecoveryFile::Read(context.flags().Text("recovery-key")));
+  return recovery.archive_key;
+}
 
 std::string BackupSource::Outcome::DescribeState() const {
   return "revision " + std::to_string(member.old_revision.value()) +
@@ -42,24 +63,90 @@ bool BackupSource::IsSnapshot() {
   return object.ok() && (*object)->SizeBytes().value_or(0) > 0;
 }
 
-Status BackupSource::Announce() {
-  KEEL_ASSIGN_OR_RETURN(key_, KeyOf(context_));
-  RecoveryFile recovery;
-  if (context_.flags().IsSet("recovery-key")) {
-    KEEL_ASSIGN_OR_RETURN(recovery, RecoveryFile::Read(context_.flags().Text("recovery-key")));
-    if (!context_.flags().IsSet("key-file")) key_ = recovery.archive_key;
-  }
+Status BackupSource::Open() {
   is_of_etcd_ = restore::IsEtcdData(&files_, address_);
-  KEEL_ASSIGN_OR_RETURN(const std::string text,
-                        is_of_etcd_ || IsSnapshot() ? PlanSnapshot() : PlanArchive());
-  const std::string plan = "This restore brings back " + text + ".";
-  if (context_.settings().style.format == Format::kJson) {
-    context_.terminal().Note(plan);
-  } else {
-    context_.Out(plan + "\n");
+  if (is_of_etcd_ || IsSnapshot()) return OpenSnapshot();
+  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
+  KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
+  return {};
+}
+
+Status BackupSource::OpenSnapshot() {
+  if (is_of_etcd_) {
+    // A directory may end with entries about which only the operator can decide.
+    if ((backup::IsUrl(address_) || !files_.List(address_).ok()) && key_.empty()) return {};
+    return InvalidArgument(
+        "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file; `keelctl "
+        "snapshot restore` takes a data directory too");
   }
+  KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open(
+                                             {.files = &files_, .path = address_, .key = key_}));
+  summary_ = file->summary();
+  header_ = file->header();
+  return {};
+}
+
+RestoreSource BackupSource::Describe() const {
+  if (!is_archive()) {
+    return {.kind = RestoreSource::Kind::kSnapshot,
+            .name = address_,
+            .cluster_id = summary_.cluster_id,
+            .last = {header_.applied, header_.applied_term},
+            .revision = header_.revision};
+  }
+  const backup::Catalogue& catalogue = archive_->catalogue();
+  const backup::BasePosition end = catalogue.End();
+  RestoreSource source{.kind = RestoreSource::Kind::kArchive,
+                       .name = address_,
+                       .cluster_id = catalogue.cluster_id,
+                       .last = {end.index, end.term},
+                       .revision = end.revision,
+                       .problem = catalogue.bases.empty() ? "it contains no base yet" : "",
+                       .catalogue = catalogue};
+  for (const backup::Ancestor& one : catalogue.ancestors) source.replaces.insert(one.cluster_id);
+  for (const backup::Head& head : heads_) {
+    const backup::Catalogue& other = head.catalogue();
+    if (other.cluster_id != catalogue.cluster_id &&
+        Includes(catalogue.replaced, other.timelines.back())) {
+      source.replaces.insert(other.cluster_id);
+    } else if (other.family_id == catalogue.family_id) {
+      // A successor may run, even if it has no base yet.
+      std::ranges::copy(ListMembers(node::DecodeConfigEntry(head.manifest->config)),
+                        std::back_inserter(source.members));
+    }
+  }
+  return source;
+}
+
+std::string BackupSource::DescribeEnd() const {
+  if (is_of_etcd_) return "a snapshot in etcd's format";
+  const backup::BasePosition end =
+      is_archive()
+          ? archive_->catalogue().End()
+          : backup::BasePosition{.revision = header_.revision, .time_ms = summary_.saved_ms};
+  return "revision " + std::to_string(end.revision.value()) + " of " + FormatTimestamp(end.time_ms);
+}
+
+Result<bool> BackupSource::HasGrown() const {
+  std::vector<backup::Head> heads;
+  const Result<backup::Head> head = ChooseHeadAt(context_, address_, key_, &heads);
+  // A new leader, or a cluster that has gone on, can make the earlier choice fail.
+  if (!heads.empty() && DescribeGrowth(*archive_, heads) != DescribeGrowth(*archive_, heads_))
+    return true;
+  KEEL_RETURN_IF_ERROR(head.status());
+  KEEL_ASSIGN_OR_RETURN(const backup::Archive now, backup::OpenHead(*head, key_));
+  return DescribeGrowth(now, heads) != DescribeGrowth(*archive_, heads_);
+}
+
+Result<std::string> BackupSource::Plan() {
+  KEEL_ASSIGN_OR_RETURN(const std::string text, is_archive() ? PlanArchive() : PlanSnapshot());
   for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
-  return recovery.recovery_key.empty() ? Status() : CheckRecoveryKey(recovery.recovery_key);
+  // A drill uses the key only to decrypt.
+  if (!context_.flags().IsSet("recovery-key") || context_.flags().Switch("drill")) return text;
+  KEEL_ASSIGN_OR_RETURN(const RecoveryFile recovery,
+                        RecoveryFile::Read(context_.flags().Text("recovery-key")));
+  KEEL_RETURN_IF_ERROR(CheckRecoveryKey(recovery.recovery_key));
+  return text;
 }
 
 // The CA may have been sealed again after the base. Clients and old members know the newest one.
@@ -119,55 +206,42 @@ void BackupSource::WarnOfLaterAccessChanges(Index restored) {
       "them");
 }
 
+// The operator may name the snapshot's own revision and cluster, to prefer it to a newer source.
 Result<std::string> BackupSource::PlanSnapshot() {
-  for (const std::string flag : {"to", "cluster-id", "timeline"}) {
-    if (context_.flags().IsSet(flag))
+  const FlagValues& flags = context_.flags();
+  const std::string revision = std::to_string(header_.revision.value());
+  const std::pair<std::string, std::string> own_values[] = {
+      {"to", revision}, {"cluster-id", HexNumber(summary_.cluster_id)}, {"timeline", ""}};
+  for (const auto& [flag, value] : own_values) {
+    if (flags.IsSet(flag) && flags.Text(flag) != value)
       return InvalidArgument("a snapshot has only one moment: leave out --" + flag);
   }
-  if (is_of_etcd_) {
-    // A directory may end with entries about which only the operator can decide.
-    if ((backup::IsUrl(address_) || !files_.List(address_).ok()) && key_.empty())
-      return "the snapshot " + address_ + ", which has etcd's format";
-    return InvalidArgument(
-        "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file; `keelctl "
-        "snapshot restore` takes a data directory too");
-  }
-  KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open(
-                                             {.files = &files_, .path = address_, .key = key_}));
-  return "revision " + std::to_string(file->header().revision.value()) + " of the cluster " +
-         HexNumber(file->summary().cluster_id) + ", saved at " +
-         FormatTimestamp(file->summary().saved_ms) + ".\nIt needs " +
-         DescribeCost({.disk_bytes = file->summary().raw_bytes / 2 * 3});
+  if (is_of_etcd_) return "the snapshot " + address_ + ", which has etcd's format";
+  return "revision " + revision + " of the cluster " + HexNumber(summary_.cluster_id) +
+         ", saved at " + FormatTimestamp(summary_.saved_ms) + ".\nIt needs " +
+         DescribeCost({.disk_bytes = summary_.raw_bytes / 2 * 3});
 }
 
 Result<std::string> BackupSource::PlanArchive() {
   KEEL_ASSIGN_OR_RETURN(const keel::Moment moment, MomentOf(context_, "to"));
-  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
-  KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
+  const backup::Catalogue& catalogue = archive_->catalogue();
   KEEL_ASSIGN_OR_RETURN(plan_, restore::PlanRestore(*archive_, RestoreTargetAt(moment), clock_));
   if (context_.flags().Switch("dry-run")) KEEL_RETURN_IF_ERROR(CheckPlannedObjects(&plan_));
   plan_.skips_hash_check = context_.flags().Switch("skip-hash-check");
   for (const backup::Head& other : heads_) {
-    if (!Includes(other.catalogue().replaced, head.catalogue().timelines.back())) continue;
+    if (!Includes(other.catalogue().replaced, catalogue.timelines.back())) continue;
     plan_.warnings.push_back("the cluster " + HexNumber(other.catalogue().cluster_id) +
                              " has replaced this one, and its writes are not restored");
   }
-  return "the cluster " + HexNumber(head.catalogue().cluster_id) + " at " + plan_.moment +
+  return "the cluster " + HexNumber(catalogue.cluster_id) + " at " + plan_.moment +
          ".\nIts archive is complete until " + FormatTimestamp(archive_->WholeUntilMs()) +
          ".\nThe restore needs " + DescribeCost(plan_.cost);
 }
 
 Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options) {
-  Progress progress(&context_.terminal(), ProgressInBytes("restored"));
   options.files = &files_;
-  options.clock = &clock_;
   options.snapshot = address_;
   options.key = key_;
-  options.is_alone = true;
-  options.is_read_only = context_.flags().Switch("read-only");
-  options.replaces = context_.flags().Switch("replace");
-  options.heads = heads_;
-  options.on_progress = ShowRestoreProgress(&progress);
   Outcome outcome;
   if (is_of_etcd_) {
     KEEL_ASSIGN_OR_RETURN(

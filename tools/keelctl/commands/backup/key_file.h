@@ -6,6 +6,7 @@
 #include "base/crypto/crypt.h"
 #include "base/fs/posix_file_system.h"
 #include "server/storage/encryption/master_key.h"
+#include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
@@ -26,8 +27,10 @@ inline constexpr Flag kMemberKeyCommandFlag = {"encryption-key-command", 0, Flag
 // Returns an empty string if neither flag is set.
 [[nodiscard]] inline Result<std::string> MemberKeyOf(const CommandContext& context) {
   PosixFileSystem files;
-  return encryption::LoadKey(&files, {.file = context.flags().Text("encryption-key-file"),
-                                      .command = context.flags().Text("encryption-key-command")});
+  return encryption::LoadKey(&files,
+                             {.file = context.flags().Text("encryption-key-file"),
+                              .command = context.flags().Text("encryption-key-command")},
+                             interrupt::StopRequested);
 }
 
 }  // namespace keel::ctl

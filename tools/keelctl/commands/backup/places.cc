@@ -104,8 +104,9 @@ std::string TemporaryDirectory() {
 
 Result<backup::Head> ChooseHeadAt(const CommandContext& context, const std::string& address,
                                   const std::string& key, std::vector<backup::Head>* all) {
+  const std::string& timeline = context.flags().Text("timeline");
   const backup::ArchiveChoice choice{.cluster = context.flags().Text("cluster-id"),
-                                     .timeline = context.flags().Text("timeline")};
+                                     .timeline = timeline == kDiskTimeline ? "" : timeline};
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(address, LocalEnvironment()));
   auto heads = backup::ListHeads(place.get(), key);
   // The damage may be in the folder of another cluster.

@@ -22,6 +22,9 @@ inline constexpr Flag kClusterIdFlag = {
 inline constexpr Flag kTimelineFlag = {"timeline", 0, FlagKind::kText, "",
                                        "the newest timeline of a history, if there is a fork"};
 
+// With this value of --timeline, a restore takes the history of the member's disk.
+inline constexpr char kDiskTimeline[] = "disk";
+
 // Chooses one history of the archive at the address, with the help of --cluster-id and --timeline.
 // `all` gets every history there; it may be null.
 [[nodiscard]] Result<backup::Head> ChooseHeadAt(const CommandContext& context,

@@ -1,13 +1,16 @@
-// restore: makes the first member of a new cluster from an archive or a snapshot.
-#include "base/fs/posix_file_system.h"
+// restore: brings back a cluster from whatever is left of it, or makes a drill
+// (docs/design/recovery.md).
 #include "base/text.h"
-#include "server/storage/encryption/master_key.h"
-#include "tools/keelctl/calls/interrupt.h"
+#include "server/backup/restore/data_exchange.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/backup_source.h"
+#include "tools/keelctl/commands/backup/host_restore.h"
 #include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/restorer.h"
+#include "tools/keelctl/commands/backup/takeover_flags.h"
 #include "tools/keelctl/commands/endpoints.h"
+#include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/go_text.h"
@@ -15,19 +18,25 @@
 namespace keel::ctl {
 namespace {
 
+Status CheckPurpose(const CommandContext& context) {
+  const FlagValues& flags = context.flags();
+  if (context.arguments().before_dashes > 1)
+    return InvalidArgument("restore takes at most one argument: an archive, or a snapshot file");
+  if (flags.Switch("drill") == flags.Switch("replace") &&
+      (flags.Switch("drill") || !flags.Switch("dry-run"))) {
+    return InvalidArgument(
+        "say what this is: either --replace, for a cluster that takes the place of the old one, or "
+        "--drill, for a copy that changes nothing else. --dry-run only shows what is left");
+  }
+  if (flags.Switch("drill") && context.arguments().before_dashes == 0)
+    return InvalidArgument("a drill needs a backup: the address of an archive, or a snapshot file");
+  return {};
+}
+
 Status CheckRestoreFlags(const CommandContext& context) {
   const FlagValues& flags = context.flags();
-  if (context.arguments().before_dashes != 1) {
-    return InvalidArgument(
-        "restore takes one argument: the address of an archive, or a snapshot file");
-  }
+  KEEL_RETURN_IF_ERROR(CheckPurpose(context));
   const bool makes_directory = flags.IsSet("data-dir");
-  if (!makes_directory && !flags.IsSet("address") && !flags.IsSet("dir") &&
-      !flags.IsSet("dry-run")) {
-    return InvalidArgument(
-        "say where to restore: --address HOST sets up this host like `cluster init`, --data-dir "
-        "DIRECTORY serves a member with your own flags, and --dry-run only shows the plan");
-  }
   const auto other_flags =
       makes_directory
           ? std::vector<std::string>{"address", "dir",           "peer-port",   "listen",
@@ -41,10 +50,12 @@ Status CheckRestoreFlags(const CommandContext& context) {
                                 ? " does not go with --data-dir"
                                 : " needs --data-dir; otherwise, flags of keeld follow --"));
   }
-  if (makes_directory && (context.words().size() > 1 || flags.Text("data-dir").empty()))
+  if (makes_directory && (context.words().size() > context.arguments().before_dashes ||
+                          flags.Text("data-dir").empty()))
     return InvalidArgument("--data-dir needs a directory, and takes no flags of keeld after --");
   // Otherwise the member would be alone for good, and the others could never join it.
-  if (makes_directory && (flags.Text("name").empty() || flags.Text("initial-cluster").empty())) {
+  if (makes_directory && !flags.Switch("dry-run") &&
+      (flags.Text("name").empty() || flags.Text("initial-cluster").empty())) {
     return InvalidArgument(
         "--data-dir needs the --name and the --initial-cluster that keeld will get");
   }
@@ -67,7 +78,8 @@ std::string DescribeRestored(const FlagValues& flags, const restore::RestoreOpti
                          : ". Then start " + Join(others, " and ") +
                                " with theirs and with empty data directories: they join by "
                                "themselves, and writes wait for that") +
-         (flags.Switch("replace") ? ".\nThe new cluster keeps the archive of the backup.\n"
+         (flags.Switch("replace") ? ".\nThe new cluster keeps the archive of the old one. Keep the "
+                                    "old members stopped.\n"
                                   : ".\nThe new cluster has no archive, unless its members have "
                                     "--archive: set one with "
                                     "`keelctl settings set archive`.\n");
@@ -89,24 +101,34 @@ std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
          "\n";
 }
 
-Status RestoreDirectory(CommandContext& context, BackupSource* source) {
+Status RestoreDirectory(CommandContext& context) {
   const FlagValues& flags = context.flags();
+  RestoreSite site{.data_dir = flags.Text("data-dir")};
+  KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
+  KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context));
+  Restorer restorer(context, site, key);
+  if (flags.Switch("dry-run")) return restorer.ShowPlan();
+  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(site.data_dir));
   restore::RestoreOptions options{.name = flags.Text("name"),
-                                  .data_dir = flags.Text("data-dir"),
+                                  .data_dir = site.data_dir,
                                   .token = flags.Text("initial-cluster-token"),
-                                  .is_alone = true};
+                                  .is_alone = true,
+                                  .is_survivor = restore::HoldsMember(site.data_dir),
+                                  .encryption_key = site.encryption_key};
+  if (options.is_survivor && flags.Switch("drill")) {
+    return FailedPrecondition(site.data_dir +
+                              " is not empty, and a drill never touches data that is there: give "
+                              "another --data-dir");
+  }
   KEEL_ASSIGN_OR_RETURN(options.initial_cluster, InitialClusterOf(context));
   KEEL_RETURN_IF_ERROR(restore::CheckInitialCluster(options));
-  PosixFileSystem files;
-  KEEL_ASSIGN_OR_RETURN(options.encryption_key,
-                        encryption::LoadKey(&files,
-                                            {.file = flags.Text("encryption-key-file"),
-                                             .command = flags.Text("encryption-key-command")},
-                                            interrupt::StopRequested));
-  KEEL_RETURN_IF_ERROR(source->Announce());
-  KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, source->Restore(options));
-  context.Out(context.style().format == Format::kJson ? RestoredAsJson(outcome)
-                                                      : DescribeRestored(flags, options, outcome));
+  if (options.is_survivor)
+    KEEL_RETURN_IF_ERROR(restore::DataExchange::Begin(site.data_dir).status());
+  KEEL_RETURN_IF_ERROR(restorer.Choose());
+  KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, restorer.Restore(options));
+  if (context.style().format == Format::kJson) context.Out(RestoredAsJson(outcome));
+  PrintAdvice(context,
+              DescribeRestored(flags, options, outcome) + restorer.DescribeEffects(outcome));
   return {};
 }
 
@@ -114,24 +136,30 @@ ExitCode RunRestore(CommandContext& context) {
   if (const Printed known = CheckSimpleOrJson(context.style()); !known.ok())
     return context.Print(known);
   if (const Status bad = CheckRestoreFlags(context); !bad.ok()) return FailForArchive(context, bad);
-  BackupSource source(context);
-  const Status status = context.flags().Switch("dry-run")   ? source.Announce()
-                        : context.flags().IsSet("data-dir") ? RestoreDirectory(context, &source)
-                                                            : InitClusterFrom(context, &source);
+  const Status status = context.flags().IsSet("data-dir")   ? RestoreDirectory(context)
+                        : context.flags().Switch("dry-run") ? ShowPlanForHost(context)
+                                                            : RestoreOnHost(context);
   return status.ok() ? ExitCode::kSuccess : FailForArchive(context, status);
 }
 
 constexpr Flag kRestoreSourceFlags[] = {
+    {"replace", 0, FlagKind::kSwitch, "false",
+     "take the old cluster's place: keep its CA and its archive, and fence its members"},
+    {"drill", 0, FlagKind::kSwitch, "false",
+     "make a copy of a backup, with a new CA and no archive; the cluster may go on"},
+    {"dry-run", 0, FlagKind::kSwitch, "false",
+     "only show what is left, and what the restore would bring back"},
+    {"force", 0, FlagKind::kSwitch, "false",
+     "replace the cluster although it may still take writes, or have newer ones elsewhere"},
     {"to", 0, FlagKind::kText, "",
      "a revision, an age such as 15m, or a time; by default the newest moment"},
     kKeyFileFlag,
     kClusterIdFlag,
     kTimelineFlag,
-    {"dry-run", 0, FlagKind::kSwitch, "false", "only say what the restore would bring back"},
-    {"replace", 0, FlagKind::kSwitch, "false",
-     "take the old cluster's place: keep its archive, and with its own CA fence its members"},
     {"read-only", 0, FlagKind::kSwitch, "false",
      "refuse the writes of applications until `keelctl settings reset read-only`"},
+    kSkipIdsFlag,
+    kDropEncryptionFlag,
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
      "accept a state whose hash differs from the backup's"},
 };
@@ -149,23 +177,30 @@ constexpr Flag kRestoreTargetFlags[] = {
 const std::vector<Flag> kRestoreFlags =
     JoinFlags({kRestoreSourceFlags, kHostFlags, kRestoreTargetFlags});
 constexpr std::string_view kRestoreDetails =
-    "The backup is the address of an archive, or a snapshot file of Keel or etcd. The command "
-    "first\n"
-    "says what it will bring back. Only one member restores, and the others join it.\n"
+    "The backup is the address of an archive, or a snapshot file of Keel or etcd. A host that "
+    "still\n"
+    "has its data knows the archive, and needs no argument.\n"
     "\n"
-    "With --address, it sets up this host like `cluster init`, and prints the command for the "
-    "other\n"
-    "hosts. Flags after -- go to keeld. With --data-dir, run it for the first member by name, and\n"
-    "then start all members with their usual flags.\n"
+    "--replace compares this host's disk, the backup, and the members that answer, and continues "
+    "from\n"
+    "the newest. It refuses while the old cluster may still take writes. It sets old files aside, "
+    "and\n"
+    "deletes none. Only one host restores, and the others join it.\n"
     "\n"
-    "  keelctl restore s3://backups/keel --to 15m --dry-run\n"
+    "The command sets up this host like `cluster init`; flags after -- go to keeld. With "
+    "--data-dir, it\n"
+    "only makes that directory, for members that you start with your own flags.\n"
+    "\n"
+    "  keelctl restore --dry-run\n"
+    "  keelctl restore --replace\n"
     "  keelctl restore s3://backups/keel --replace --address 10.0.0.1 --recovery-key recovery.key\n"
-    "  keelctl restore a.keel --name n1 --data-dir n1.keel --initial-cluster n1=http://h1:2380\n";
+    "  keelctl restore a.keel --drill --dir drill --address 127.0.0.1:4001\n";
 
 const Registration kRestoreCommand(heading::kBackup, 30,
-                                   {{"restore", "<backup> [options] [-- flags of keeld]",
-                                     "Restores a cluster from an archive or a snapshot", RunRestore,
-                                     kRestoreDetails, kRestoreFlags}});
+                                   {{"restore",
+                                     "[backup] --replace|--drill [options] [-- flags of keeld]",
+                                     "Brings back a cluster from a backup or a surviving disk",
+                                     RunRestore, kRestoreDetails, kRestoreFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

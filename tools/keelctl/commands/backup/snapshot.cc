@@ -37,7 +37,7 @@ namespace {
 // Run with low priority, because clients may be waiting for a member on the same machine.
 constexpr int kNiceness = 10;
 constexpr const char* kSaveOffline =
-    "if the majority is lost, stop the member and save it with --data-dir (see `keelctl survivor`)";
+    "if the majority is lost, stop the member and save it with --data-dir";
 
 constexpr uint64_t kMemberCheckTimeoutUs = 3'000'000;
 

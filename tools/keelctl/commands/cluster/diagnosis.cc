@@ -127,12 +127,9 @@ void CheckQuorum(const Case& c) {
          .advice =
              "if no member answers, first check your own endpoints, certificates and network. Then "
              "start the lost members again with their data directories, and remove none: no data "
-             "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
-             "recover from, and writes that only lost members had are gone. "
-             "If no data directory is left, restore the archive or a snapshot. " +
-             std::string(c.after.HasOwnCa() ? "docs/guides/hosts.md"
-                                            : "docs/reference/recovery.md") +
-             " has the steps"});
+             "is lost. If that is impossible, run `keelctl restore --dry-run`: it compares what is "
+             "left with the archive, and names the host on which to restore. "
+             "docs/guides/backup.md has the steps"});
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
     c.Find({.name = "no-leader",
             .what = "there is no leader",
@@ -315,8 +312,7 @@ std::string AdviceForDamagedLog(const Case& c, const SurveyedMember& member) {
   const bool has_intact = static_cast<size_t>(damaged) < c.after.voters();
   return std::string(
              "waiting does not help, because too few voters are intact to elect a leader. ") +
-         (has_intact ? "Run `keelctl survivor`: it names the member to restart with "
-                       "--force-new-cluster"
+         (has_intact ? "Run `keelctl restore --dry-run`: it names the host on which to restore"
                      : "Stop it, run `keelctl snapshot save --accept-damage` with its --data-dir, "
                        "and restore that file or a newer backup") +
          ". The newest writes may be lost (docs/reference/recovery.md, A damaged log)";

@@ -4,9 +4,11 @@
 #include <algorithm>
 #include <chrono>
 #include <iostream>
+#include <set>
 
 #include "api/errors/errors.h"
 #include "base/fs/read_file.h"
+#include "base/numbers.h"
 #include "server/backup/restore/restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
@@ -37,26 +39,6 @@ Result<JoinToken> ReadJoinToken(const FlagValues& flags) {
   return JoinToken::Parse(text);
 }
 
-// The member has joined before, so it needs neither a valid secret nor a cluster that answers.
-Status CheckSameCluster(const CommandContext& context, const Host& host, const std::string& url,
-                        const JoinToken& token) {
-  KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host.keys().ReadCa());
-  const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
-  const uint64_t own_id = restore::ReadClusterId(host.data_dir());
-  // A restored cluster has the old CA but a new id, and a cluster with a new CA keeps its id.
-  const bool knows_ids = there.ok() && own_id != 0;
-  if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(ca.certificate())) return {};
-  if (!there.ok()) {
-    return FailedPrecondition(url +
-                              " does not answer, and the token is not for this host's CA: to "
-                              "start the member that this host has, use `keelctl cluster init`");
-  }
-  return FailedPrecondition(
-      "this host has the data of another cluster, or from before a restore: if you no longer need "
-      "that member, stop keeld, move " +
-      host.data_dir() + " away, and repeat the command");
-}
-
 Status RefuseFalseCluster(const std::string& url) {
   return FailedPrecondition("the server at " + url +
                             " is not the cluster that has made this token, so it did not get the "
@@ -74,6 +56,50 @@ Result<std::string> FetchCa(const CommandContext& context, const Host& host, con
   if (!token.IsFor(there->ca())) return RefuseFalseCluster(url);
   KEEL_RETURN_IF_ERROR(WriteFile(host.PathOf("ca.pem"), there->ca(), 0644));
   return host.PathOf("ca.pem");
+}
+
+// Anybody can send the CA's certificate, so this asks again, and verifies the server.
+Result<std::set<uint64_t>> FetchReplacedIds(const CommandContext& context, const Host& host,
+                                            const std::string& url, const std::string& ca) {
+  const std::string ca_file = host.PathOf("join-ca.pem");
+  KEEL_RETURN_IF_ERROR(WriteFile(ca_file, ca));
+  Calls calls(OptionsAt(context, url, {.trusted_ca_file = ca_file, .server_name = "localhost"}));
+  const auto there = calls.At<api::GetCaResponse>(url, method::kGetCa, api::GetCaRequest());
+  unlink(ca_file.c_str());
+  KEEL_RETURN_IF_ERROR(there.status());
+  return std::set<uint64_t>(there->replaced().begin(), there->replaced().end());
+}
+
+// A member that has joined before needs neither a valid secret nor a cluster that answers. Other
+// data makes way only if it is known to be outdated.
+Status KeepDataOrSetItAside(const CommandContext& context, Host* host, const std::string& url,
+                            const JoinToken& token) {
+  KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host->keys().ReadCa());
+  const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
+  const uint64_t own_id = restore::ReadClusterId(host->data_dir());
+  // A restored cluster has the old CA but a new id, and a cluster with a new CA keeps its id.
+  const bool knows_ids = there.ok() && own_id != 0;
+  if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(ca.certificate())) return {};
+  if (!there.ok()) {
+    return FailedPrecondition(url +
+                              " does not answer, and the token is not for this host's CA: to "
+                              "start the member that this host has, use `keelctl cluster init`");
+  }
+  if (!token.IsFor(there->ca())) return RefuseFalseCluster(url);
+  KEEL_ASSIGN_OR_RETURN(const auto replaced, FetchReplacedIds(context, *host, url, there->ca()));
+  // A drill of the old cluster is outdated too. So is the loser of two restores at the same time.
+  const RestoreNote note = host->ReadRestoreNote();
+  const bool is_copy = note.is_drill || !note.unfinished.empty();
+  if (!replaced.contains(own_id) && !(is_copy && replaced.contains(note.source_cluster_id))) {
+    return FailedPrecondition(
+        "this host has the data of the cluster " + HexNumber(own_id) + ", which the one at " + url +
+        " has not replaced: if you no longer need that member, stop keeld, move " +
+        host->data_dir() + " away, and repeat the command");
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::string aside, host->SetDataAside());
+  context.terminal().Note("the old data is now in " + aside +
+                          "; delete it when the cluster is whole");
+  return {};
 }
 
 // The key stays until the member has data, so that a repeated command counts as the same join.
@@ -173,11 +199,10 @@ Status JoinCluster(CommandContext& context) {
   const std::string url = HttpsUrl(address.host, address.port);
   KEEL_ASSIGN_OR_RETURN(const JoinToken token, ReadJoinToken(context.flags()));
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
+  if (host->HasData()) KEEL_RETURN_IF_ERROR(KeepDataOrSetItAside(context, host.get(), url, token));
   KEEL_RETURN_IF_ERROR(host->ChooseMember(&address));
   const std::string key_path = host->PathOf("join.key");
-  if (host->HasData()) {
-    KEEL_RETURN_IF_ERROR(CheckSameCluster(context, *host, url, token));
-  } else {
+  if (!host->HasData()) {
     KEEL_ASSIGN_OR_RETURN(const net::tls::KeyPair own, OpenJoinKey(key_path));
     KEEL_ASSIGN_OR_RETURN(const api::JoinResponse joined,
                           RequestJoin(context, *host, url, token, own.certificate));

@@ -17,6 +17,11 @@ struct Invitation {
 // Makes a join token, and prints the command that uses it.
 Status PrintInvitation(const CommandContext& context, Calls& calls, const Invitation& invitation);
 
+class Host;
+// The last steps of `cluster init`, for a restored member that runs: logins, keys, and a join
+// token.
+Status FinishRestoredCluster(const CommandContext& context, Host* host);
+
 // Runs the work unless the output format is wrong, and turns its result into an exit code.
 [[nodiscard]] ExitCode RunSetupCommand(CommandContext& context,
                                        const std::function<Status(CommandContext&)>& work);

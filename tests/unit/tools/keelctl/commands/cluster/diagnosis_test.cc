@@ -81,7 +81,7 @@ TEST(Diagnosis, ReportsAMissingQuorumFirst) {
   // The advice names three ways to recover, the one that loses least first.
   const std::string advice = Diagnose(survey, survey)[0].advice;
   const size_t restart = advice.find("start the lost members again");
-  const size_t force = advice.find("`keelctl survivor`");
+  const size_t force = advice.find("`keelctl restore --dry-run`");
   const size_t restore = advice.find("restore the archive or a snapshot");
   EXPECT_LT(restart, force) << advice;
   EXPECT_LT(force, restore) << advice;
@@ -261,7 +261,7 @@ TEST(Diagnosis, AdvisesToWaitForTheRepairOfALogOnlyIfALeaderCanBeElected) {
     return std::string();
   };
   EXPECT_THAT(advice_with(1), HasSubstr("leave it running"));
-  EXPECT_THAT(advice_with(2), HasSubstr("keelctl survivor"));
+  EXPECT_THAT(advice_with(2), HasSubstr("keelctl restore --dry-run"));
   EXPECT_THAT(advice_with(3), HasSubstr("--accept-damage"));
 }
 

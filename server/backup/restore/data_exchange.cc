@@ -1,0 +1,172 @@
+#include "server/backup/restore/data_exchange.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <span>
+#include <vector>
+
+#include "base/fs/read_file.h"
+#include "base/text.h"
+#include "base/timestamp.h"
+#include "server/node/storage/member_files.h"
+
+namespace keel::restore {
+
+namespace {
+
+constexpr char kVersionFile[] = "VERSION";
+
+// The plan has these lines: "beside" or "inside", the time, and the names of the old entries.
+constexpr size_t kPlanHeadLines = 2;
+
+bool EntryExists(const std::string& path) {
+  struct stat facts{};
+  return ::lstat(path.c_str(), &facts) == 0;
+}
+
+bool StaysInPlace(const std::string& name) {
+  return name == "next" || name == "LOCK" || name == "lost+found" ||
+         name.starts_with(node::kSetAsidePrefix);
+}
+
+// The user of keeld can write the plan, so it must not lead root out of the directory.
+std::vector<std::string> ReadExchangePlan(const std::string& path) {
+  std::vector<std::string> lines = Split(ReadFile(path).value_or(""), '\n');
+  const bool is_plain = std::ranges::none_of(lines, [](const std::string& line) {
+    return line.empty() || line == "." || line == ".." || line.find('/') != std::string::npos;
+  });
+  return is_plain && lines.size() > kPlanHeadLines ? lines : std::vector<std::string>();
+}
+
+std::string AsideFolder(const std::string& directory, const std::vector<std::string>& plan) {
+  return directory + (plan[0] == "beside" ? "." : "/") + node::kSetAsidePrefix + plan[1];
+}
+
+// A rename does not leave its mount, even for another one of the same file system.
+bool IsMountPoint(const std::string& path) {
+  struct statx facts{};
+  return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, 0, &facts) == 0 &&
+         (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
+// Root may restore for the user of keeld.
+Status CopyOwner(const std::string& from, const std::string& tree) {
+  struct stat facts{};
+  if (::geteuid() != 0 || ::stat(from.c_str(), &facts) != 0) return {};
+  const auto change = [&facts](const std::string& path) {
+    return ::lchown(path.c_str(), facts.st_uid, facts.st_gid) == 0
+               ? Status()
+               : ErrnoStatus(errno, "chown " + path);
+  };
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator entry(tree, error), end;
+       !error && entry != end; entry.increment(error)) {
+    KEEL_RETURN_IF_ERROR(change(entry->path()));
+  }
+  return error ? ErrnoStatus(error.value(), tree) : change(tree);
+}
+
+}  // namespace
+
+bool HoldsMember(const std::string& directory) {
+  std::error_code ignored;
+  return EntryExists(directory + "/" + kVersionFile) ||
+         std::filesystem::is_regular_file(directory + "/member", ignored);
+}
+
+std::string NameOfNow(const Clock& clock) {
+  std::string time = FormatTimestamp(clock.WallMs());
+  std::erase_if(time, [](char letter) { return letter == ':' || letter == '-'; });
+  return time.substr(0, time.find_first_of(".Z")) + "Z";
+}
+
+Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& directory) {
+  std::error_code error;
+  std::unique_ptr<DataExchange> exchange(
+      new DataExchange(std::filesystem::canonical(directory, error)));
+  if (error) return ErrnoStatus(error.value(), directory);
+  auto lock = exchange->files_.Lock(directory + "/LOCK");
+  if (lock.status().code() == Code::kUnavailable)
+    return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
+  KEEL_ASSIGN_OR_RETURN(exchange->lock_, std::move(lock));
+  if (exchange->IsCommitted()) KEEL_RETURN_IF_ERROR(exchange->MakeMoves());
+  std::filesystem::remove_all(exchange->next(), error);
+  if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
+  KEEL_ASSIGN_OR_RETURN(const auto names, exchange->files_.List(directory));
+  for (const std::string& name : names) {
+    if (StaysInPlace(name) || !IsMountPoint(directory + "/" + name)) continue;
+    return FailedPrecondition(
+        directory + "/" + name +
+        " is a mount point, so it cannot be set aside: save the member with `keelctl snapshot save "
+        "FILE --data-dir`, empty the directory, and restore that file");
+  }
+  return exchange;
+}
+
+Status DataExchange::Finish(const std::string& directory) {
+  return DataExchange(directory).IsCommitted() ? Begin(directory).status() : Status();
+}
+
+DataExchange::~DataExchange() {
+  std::error_code ignored;
+  if (lock_ != nullptr && !IsCommitted()) std::filesystem::remove_all(next(), ignored);
+}
+
+// While the old VERSION is in place, keeld may have run again, and the new member may be outdated.
+bool DataExchange::IsCommitted() {
+  const std::vector<std::string> plan = ReadExchangePlan(PlanPath());
+  return !plan.empty() && !EntryExists(directory_ + "/" + kVersionFile);
+}
+
+Result<std::string> DataExchange::Commit(const Clock& clock) {
+  const bool fits_beside =
+      !IsMountPoint(directory_) && ::access(DirectoryOf(directory_).c_str(), W_OK) == 0;
+  std::vector<std::string> plan = {fits_beside ? "beside" : "inside", NameOfNow(clock)};
+  while (EntryExists(AsideFolder(directory_, plan))) plan[1] += "+";
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(directory_));
+  std::erase_if(names, StaysInPlace);
+  std::ranges::partition(names, [](const std::string& name) { return name == kVersionFile; });
+  plan.insert(plan.end(), names.begin(), names.end());
+  if (!EntryExists(next())) KEEL_RETURN_IF_ERROR(files_.CreateDirectory(next()));
+  KEEL_RETURN_IF_ERROR(CopyOwner(directory_, next()));
+  KEEL_ASSIGN_OR_RETURN(const auto file,
+                        files_.OpenAppendable(PlanPath() + ".new", OpenMode::kCreateNew));
+  KEEL_RETURN_IF_ERROR(file->Append(Join(plan, "\n")));
+  KEEL_RETURN_IF_ERROR(file->Sync());
+  KEEL_RETURN_IF_ERROR(files_.Rename({.from = PlanPath() + ".new", .to = PlanPath()}));
+  KEEL_RETURN_IF_ERROR(files_.SyncDirectory(next()));
+  KEEL_RETURN_IF_ERROR(files_.SyncDirectory(directory_));
+  KEEL_RETURN_IF_ERROR(MakeMoves());
+  return AsideFolder(directory_, plan);
+}
+
+Status DataExchange::MakeMoves() {
+  const std::vector<std::string> plan = ReadExchangePlan(PlanPath());
+  if (plan.empty()) return FailedPrecondition(directory_ + " has a file with an unusual name");
+  const std::string aside = AsideFolder(directory_, plan);
+  const auto move = [this](const std::string& name, const std::string& from,
+                           const std::string& to) {
+    KEEL_RETURN_IF_ERROR(files_.Rename({.from = from + "/" + name, .to = to + "/" + name}));
+    KEEL_RETURN_IF_ERROR(files_.SyncDirectory(to));
+    return files_.SyncDirectory(from);
+  };
+  if (!EntryExists(aside)) KEEL_RETURN_IF_ERROR(files_.CreateDirectory(aside));
+  KEEL_RETURN_IF_ERROR(node::SyncParentOf(&files_, aside));
+  for (const std::string& name : std::span(plan).subspan(kPlanHeadLines)) {
+    if (!EntryExists(aside + "/" + name)) KEEL_RETURN_IF_ERROR(move(name, directory_, aside));
+  }
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(next()));
+  std::erase_if(names, [](const auto& name) { return name == kPlanName || name == "LOCK"; });
+  std::ranges::partition(names, [](const std::string& name) { return name != kVersionFile; });
+  for (const std::string& name : names) KEEL_RETURN_IF_ERROR(move(name, next(), directory_));
+  std::error_code ignored;  // the next exchange removes it
+  std::filesystem::remove_all(next(), ignored);
+  KEEL_RETURN_IF_ERROR(CopyOwner(directory_, aside));
+  return files_.SyncDirectory(directory_);
+}
+
+}  // namespace keel::restore

@@ -1,0 +1,53 @@
+// Replaces the member in a data directory, and keeps its files.
+//
+// The new member is built in DIRECTORY/next. The directory may be a mount point, so its entries are
+// moved one by one: the old ones to DIRECTORY.before-TIME, or to DIRECTORY/before-TIME if that
+// would be on another file system. The move of the old VERSION commits the exchange. keeld refuses
+// to start from then until the new VERSION is in place, and after a crash Finish() makes the
+// remaining moves. The calls block; one thread at a time may make them.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/fs/posix_file_system.h"
+#include "base/result.h"
+
+namespace keel::restore {
+
+// Returns whether the directory has the files of a member, even if some are lost.
+[[nodiscard]] bool HoldsMember(const std::string& directory);
+
+// Returns the present time for the name of a folder.
+[[nodiscard]] std::string NameOfNow(const Clock& clock);
+
+class DataExchange {
+ public:
+  // Locks the directory against keeld, and removes what an earlier exchange has left.
+  [[nodiscard]] static Result<std::unique_ptr<DataExchange>> Begin(const std::string& directory);
+  // Finishes an exchange that was committed before a crash, if there is one.
+  static Status Finish(const std::string& directory);
+  ~DataExchange();
+  DataExchange(const DataExchange&) = delete;
+  DataExchange& operator=(const DataExchange&) = delete;
+
+  [[nodiscard]] std::string next() const { return directory_ + "/next"; }
+  // Returns the folder of the old files. If next() was not made, the directory ends up empty.
+  [[nodiscard]] Result<std::string> Commit(const Clock& clock);
+
+ private:
+  explicit DataExchange(std::string directory) : directory_(std::move(directory)) {}
+
+  [[nodiscard]] std::string PlanPath() const { return next() + "/" + kPlanName; }
+  [[nodiscard]] bool IsCommitted();
+  Status MakeMoves();
+
+  static constexpr char kPlanName[] = "exchange";
+
+  PosixFileSystem files_;
+  const std::string directory_;
+  std::unique_ptr<FileLock> lock_;
+};
+
+}  // namespace keel::restore

@@ -1,0 +1,253 @@
+#include "tools/keelctl/commands/backup/host_restore.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <utility>
+
+#include "base/crypto/crypt.h"
+#include "base/fs/read_file.h"
+#include "base/numbers.h"
+#include "base/text.h"
+#include "server/backup/restore/data_exchange.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/restorer.h"
+#include "tools/keelctl/commands/backup/running_members.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/setup/ca.h"
+#include "tools/keelctl/setup/host.h"
+#include "tools/keelctl/text/go_text.h"
+
+namespace keel::ctl {
+
+namespace {
+
+using OldCluster = restore::RestoreOptions::OldCluster;
+
+// Two commands with the same text ask for the same restore.
+std::string DescribeRequest(const CommandContext& context) {
+  const FlagValues& flags = context.flags();
+  std::string text = context.arguments().before_dashes > 0 ? Quote(context.words().front()) : "-";
+  for (const std::string flag : {"to", "cluster-id", "timeline"})
+    text += " " + Quote(flags.Text(flag));
+  for (const std::string flag : {"drill", "read-only", "drop-encryption"})
+    text += flags.Switch(flag) ? " " + flag : "";
+  if (flags.IsSet("skip-ids")) text += " skip-ids=" + std::to_string(flags.Integer("skip-ids"));
+  return text + (flags.IsSet("recovery-key") ? " recovery-key" : "");
+}
+
+Result<RestoreSite> SiteOf(const Host& host) {
+  RestoreSite site{.data_dir = host.data_dir(),
+                   .former_urls = host.ReadFormerEndpoints(),
+                   .is_drill = host.ReadRestoreNote().is_drill};
+  KEEL_ASSIGN_OR_RETURN(site.encryption_key, host.LoadEncryptionKey());
+  // The profile of a drill lists only members of that drill.
+  if (site.is_drill) site.former_urls = {host.member().client_url()};
+  return site;
+}
+
+// Takes the service's settings for S3, unless the operator has set some. No thread may run yet.
+void UseServiceVariables(const CommandContext& context, const Host& host) {
+  const auto is_for_s3 = [](std::string_view name) { return name.starts_with("AWS_"); };
+  if (std::ranges::any_of(std::views::keys(context.environment()), is_for_s3)) return;
+  for (const std::string& line : Split(ReadFile(host.PathOf("keeld.env")).value_or(""), '\n')) {
+    const size_t equals = line.find('=');
+    if (!is_for_s3(line) || equals == std::string::npos) continue;
+    std::string value(Trim(line.substr(equals + 1)));
+    if (value.size() >= 2 && (value[0] == '"' || value[0] == '\'') && value.back() == value[0])
+      value = value.substr(1, value.size() - 2);
+    setenv(line.substr(0, equals).c_str(), value.c_str(), 1);  // NOLINT(concurrency-mt-unsafe)
+  }
+}
+
+class HostRestore {
+ public:
+  HostRestore(const CommandContext& context, Host* host) : context_(context), host_(host) {}
+
+  Status Run() {
+    if (flags_.IsSet("recovery-key")) {
+      KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(flags_.Text("recovery-key")));
+    }
+    if (host_->HasData() && note_.unfinished == DescribeRequest(context_)) {
+      context_.terminal().Note("finishing the interrupted restore of " + note_.state);
+      KEEL_RETURN_IF_ERROR(host_->ChooseMember(nullptr));
+    } else {
+      KEEL_RETURN_IF_ERROR(MakeMember());
+    }
+    KEEL_RETURN_IF_ERROR(host_->Start());
+    if (const Status alone = CheckHasNoRival(); !alone.ok()) {
+      KEEL_RETURN_IF_ERROR(host_->Stop());
+      return alone;
+    }
+    KEEL_RETURN_IF_ERROR(FinishRestoredCluster(context_, host_));
+    RestoreNote note = host_->ReadRestoreNote();
+    note.unfinished.clear();
+    return host_->WriteRestoreNote(note);
+  }
+
+ private:
+  // Two hosts can pass all checks at the same time. The one that serves later sees the other here.
+  Status CheckHasNoRival() const {
+    if (flags_.Switch("force")) return {};
+    KEEL_ASSIGN_OR_RETURN(const auto own, host_->calls().Any<api::GetCaResponse>(
+                                              method::kGetCa, api::GetCaRequest()));
+    const std::vector<std::string> urls = host_->ReadRestoreNote().former_urls;
+    for (const RestoreSource& other : MemberProbe(context_.settings().calls).Ask(urls).answers) {
+      if (!other.can_commit || other.is_fenced || other.cluster_id == own.header().cluster_id() ||
+          std::ranges::count(own.replaced(), other.cluster_id) > 0) {
+        continue;
+      }
+      return FailedPrecondition(
+          other.name + " has started the cluster " + HexNumber(other.cluster_id) +
+          " meanwhile, and only one host may restore. This host's member is stopped: let it join "
+          "that cluster, or stop that one and repeat this command");
+    }
+    return {};
+  }
+
+  // After a failure, the old member takes part in its cluster again.
+  Status MakeMember() {
+    if (is_drill_ && restore::HoldsMember(host_->data_dir()) && !note_.is_drill) {
+      return FailedPrecondition("this host has the member " + host_->member().name +
+                                ", which a drill never touches: use another host, or add --dir "
+                                "DIRECTORY and --address HOST:PORT");
+    }
+    KEEL_ASSIGN_OR_RETURN(RestoreSite site, SiteOf(*host_));
+    KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context_));
+    if (!is_drill_) KEEL_RETURN_IF_ERROR(Evidence(context_, site, key).CheckMayStop());
+    const bool was_running = host_->IsRunning();
+    const Status made = StopAndRestore(std::move(site), key);
+    if (!made.ok() && was_running) host_->StartAgain();
+    return made;
+  }
+
+  Status StopAndRestore(RestoreSite site, const std::string& key) {
+    KEEL_RETURN_IF_ERROR(host_->ChooseNewMember());
+    // Nothing else listens at this address, unless it is that of a NAT or a name.
+    if (host_->member().listen_host == host_->member().host)
+      site.own_url = host_->member().client_url();
+    KEEL_RETURN_IF_ERROR(restorer_.emplace(context_, site, key).Choose());
+    KEEL_RETURN_IF_ERROR(CheckMayFound());
+    KEEL_ASSIGN_OR_RETURN(restore::RestoreOptions options, host_->BeginCluster(&cluster_));
+    options.encryption_key = site.encryption_key;
+    options.on_verified = [this](const OldCluster& old) { return Stage(old); };
+    KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, restorer_->Restore(options));
+    KEEL_RETURN_IF_ERROR(host_->Commit());
+    PrintAdvice(context_,
+                "Restored " + outcome.DescribeState() + ". " + about_ca_ + "\n" +
+                    restorer_->DescribeEffects(outcome) +
+                    (is_drill_ ? "This is a drill: the new cluster has no archive, and the old one "
+                                 "may go on.\n"
+                               : "The new cluster replaces the old one, and keeps its archive. Old "
+                                 "members stop only once they\nreach it at a former address, so "
+                                 "switch them off or let them join.\n") +
+                    "Let the other hosts join before applications write, or their writes are on "
+                    "one disk.\n");
+    return {};
+  }
+
+  Status CheckMayFound() const {
+    if (is_drill_ || flags_.Switch("force")) return {};
+    if (host_->keys().IsReplica() && !recovery_.has_value()) {
+      return FailedPrecondition(
+          "a read replica lacks the key of the CA: add --recovery-key FILE. With --force, the "
+          "cluster gets a new CA instead");
+    }
+    // Neither the backup nor this host knows the members that have joined since.
+    if (restore::HoldsMember(host_->data_dir()) || note_.is_drill || note_.state.empty() ||
+        note_.source_cluster_id != restorer_->chosen().cluster_id) {
+      return {};
+    }
+    return FailedPrecondition(
+        "this host has replaced that cluster before, so this command could start a second "
+        "successor. If other members run, use `keelctl cluster join` with --replace " +
+        host_->member().name + ". If none does, add --force");
+  }
+
+  // Returns the key that vouches for the new member. Old members believe it if they trust that key.
+  Result<std::optional<net::tls::KeyPair>> ChooseCa(const OldCluster& old) {
+    api::Ca& ca = cluster_.keys.ca;
+    const Result<api::Ca> own = host_->keys().ReadCa();
+    const bool has_ca =
+        own.ok() && !own->key().empty() && host_->is_set_up() &&
+        (!note_.is_drill || restorer_->chosen().kind == RestoreSource::Kind::kThisHost);
+    if (is_drill_ || (!recovery_.has_value() && !has_ca)) {
+      KEEL_ASSIGN_OR_RETURN(ca, MakeCa());
+      return std::optional<net::tls::KeyPair>();
+    }
+    if (!recovery_.has_value()) {
+      ca = *own;
+      const Result<net::tls::KeyPair> member = host_->keys().ReadMemberKey();
+      return member.ok() ? std::optional(*member) : std::nullopt;
+    }
+    const std::string newest = restorer_->sealed_ca();
+    KEEL_ASSIGN_OR_RETURN(const auto contents, UnsealCa(newest.empty() ? old.sealed_ca : newest,
+                                                        recovery_->recovery_key));
+    if (has_ca && own->key() != contents.ca().key() && !flags_.IsSet("cluster-id")) {
+      return FailedPrecondition(
+          "this host has another CA than the backup. If you have replaced the CA since, leave out "
+          "--recovery-key to keep the new one. To get that of the backup, add --cluster-id=" +
+          HexNumber(restorer_->chosen().cluster_id));
+    }
+    ca = contents.ca();
+    return std::optional<net::tls::KeyPair>(
+        {contents.signer().certificate(), contents.signer().key()});
+  }
+
+  Status Stage(const OldCluster& old) {
+    HostKeys::Contents& keys = cluster_.keys;
+    KEEL_ASSIGN_OR_RETURN(const auto sponsor, ChooseCa(old));
+    if (sponsor.has_value()) {
+      KEEL_ASSIGN_OR_RETURN(keys.member.certificate,
+                            net::tls::Vouch(*sponsor, "founder", keys.member.key));
+    }
+    api::SealedCa sealed;
+    (void)sealed.ParseFromString(old.sealed_ca);
+    const bool is_old_ca = (sponsor.has_value() && recovery_.has_value()) ||
+                           Sha256Of(keys.ca.SerializeAsString()) == sealed.fingerprint();
+    about_ca_ = is_old_ca ? "The cluster keeps its CA, so its clients trust it."
+                          : "The CA differs from that of the backup, so give its clients " +
+                                host_->PathOf("ca.pem") + ". It cannot fence old members.";
+    cluster_.restore = {.is_drill = is_drill_,
+                        .source_cluster_id = restorer_->chosen().cluster_id,
+                        .state = Quote(restorer_->chosen().name),
+                        .unfinished = DescribeRequest(context_),
+                        .former_urls = restorer_->ListedUrls()};
+    return host_->Stage(cluster_);
+  }
+
+  const CommandContext& context_;
+  Host* const host_;
+  const FlagValues& flags_ = context_.flags();
+  const bool is_drill_ = flags_.Switch("drill");
+  const RestoreNote note_ = host_->ReadRestoreNote();  // of an earlier restore
+  std::optional<RecoveryFile> recovery_;
+  std::optional<Restorer> restorer_;
+  Host::Cluster cluster_;
+  std::string about_ca_;
+};
+
+}  // namespace
+
+Status RestoreOnHost(const CommandContext& context) {
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
+  UseServiceVariables(context, *host);
+  return HostRestore(context, host.get()).Run();
+}
+
+Status ShowPlanForHost(const CommandContext& context) {
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::OpenToRead(context));
+  UseServiceVariables(context, *host);
+  KEEL_ASSIGN_OR_RETURN(RestoreSite site, SiteOf(*host));
+  if (site.encryption_key.empty()) {
+    KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context));
+  return Restorer(context, std::move(site), key).ShowPlan();
+}
+
+}  // namespace keel::ctl

@@ -128,7 +128,7 @@ std::string Restorer::sealed_ca() const {
 Status Restorer::Confirm(const restore::RestoreOptions::OldCluster& old) {
   if (evidence_.wishes().is_forced) return {};
   KEEL_RETURN_IF_ERROR(CheckWasInCharge(old));
-  for (bool has_told = false;; has_told = true) {
+  for (bool is_announced = false;; is_announced = true) {
     const auto now = std::chrono::steady_clock::now();
     KEEL_RETURN_IF_ERROR(evidence_.Update(old, chosen_));
     KEEL_ASSIGN_OR_RETURN(const RestoreSource best, Decide());
@@ -138,7 +138,7 @@ Status Restorer::Confirm(const restore::RestoreOptions::OldCluster& old) {
       return Aborted(best.Describe() + " has turned out to be newer: repeat the command");
     const auto end = evidence_.WatchEnd();
     if (now >= end) return {};
-    if (!has_told) {
+    if (!is_announced) {
       context_.terminal().Note(
           "watching the archive for " +
           std::to_string(std::chrono::ceil<std::chrono::seconds>(end - now).count()) +

@@ -93,10 +93,10 @@ Result<RestoreSource> MemberProbe::AskOne(const std::string& url) {
 
 RunningMembers MemberProbe::Ask(std::vector<std::string> urls) {
   RunningMembers found;
-  std::set<std::string> asked = {""};
+  std::set<std::string> probed = {""};
   while (true) {
-    std::erase_if(urls, [&asked](const std::string& url) {
-      return asked.size() > kProbedUrlsMax || !asked.insert(url).second;
+    std::erase_if(urls, [&probed](const std::string& url) {
+      return probed.size() > kProbedUrlsMax || !probed.insert(url).second;
     });
     if (urls.empty()) return found;
     const std::vector<std::string> round = std::exchange(urls, {});

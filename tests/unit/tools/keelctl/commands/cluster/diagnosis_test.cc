@@ -78,13 +78,11 @@ TEST(Diagnosis, ReportsAMissingQuorumFirst) {
   survey.members[1].answers = survey.members[2].answers = false;
   survey.read_ms.reset();
   EXPECT_THAT(NamesOf(survey), ElementsAre("no-quorum", "member-down", "member-down"));
-  // The advice names three ways to recover, the one that loses least first.
+  // The advice names two ways to recover, the one that loses least first.
   const std::string advice = Diagnose(survey, survey)[0].advice;
   const size_t restart = advice.find("start the lost members again");
-  const size_t force = advice.find("`keelctl restore --dry-run`");
-  const size_t restore = advice.find("restore the archive or a snapshot");
-  EXPECT_LT(restart, force) << advice;
-  EXPECT_LT(force, restore) << advice;
+  const size_t restore = advice.find("`keelctl restore --dry-run`");
+  EXPECT_LT(restart, restore) << advice;
   EXPECT_NE(restore, std::string::npos) << advice;
 }
 

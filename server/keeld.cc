@@ -130,8 +130,9 @@ std::optional<int> RunMember(const Config& config, const ConfigReader& read_conf
   } else if (ending.code() == Code::kCancelled) {
     ending = Status();
   }
-  const bool restarts = node::WasStoreDropped(ending);
-  if (restarts) KEEL_LOG(kWarning, "store_dropped").Text("reason", ending.message());
+  const bool has_dropped = node::WasStoreDropped(ending);
+  if (has_dropped) KEEL_LOG(kWarning, "store_dropped").Text("reason", ending.message());
+  const bool restarts = has_dropped || node::DoesStoreNeedArchive(ending);
   KEEL_LOG(kInfo, "stopping").Word("name", config.name);
   const Status stopped = member.Stop();
   if (restarts) return std::nullopt;

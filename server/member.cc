@@ -176,6 +176,10 @@ Status Member::OpenNode() {
   };
   environment.check_cluster_is_lost =
       std::bind_front(&PeerPort::PrepareToForce, peers_.get(), directory_.member_files()->record());
+  environment.rebuild_store = [this](const node::StoreRebuild& member) {
+    return archive_.RebuildStore(member, std::bind_front(&Inbox::HasEvents, inbox_));
+  };
+  environment.is_archive_complete = std::bind_front(&ArchiveRunner::IsComplete, &archive_);
   environment.on_members = std::bind_front(&PeerPort::OnMembers, peers_.get());
   KEEL_ASSIGN_OR_RETURN(node_,
                         node::Node::Open(NodeOptionsOf(config_, directory_.disk(), &clock_),

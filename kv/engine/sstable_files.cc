@@ -73,8 +73,9 @@ Status ReadWholeSSTable(FileSystem* files, const std::string& path, uint64_t siz
 
 constexpr std::string_view kStoreDamaged = "StoreDamaged";
 constexpr std::string_view kStoreDamageAdvice =
-    "; this member's store is damaged. If they are healthy, its peers send it a new copy. If it is "
-    "the only member, delete nothing, and save a snapshot before you restart it "
+    "; this member's store is damaged. If they are healthy, its peers send it a new copy, or else "
+    "the archive does. If it has "
+    "neither, delete nothing, and save a snapshot before you restart it "
     "(docs/reference/recovery.md)";
 
 bool MeansDamage(const Status& failure) {

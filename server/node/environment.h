@@ -29,6 +29,10 @@ struct NodeEnvironment {
   std::function<void(const wal::RecoveryReport&)> on_log_read;
   // Node::Open() calls this before it forces a new cluster. An error refuses that. May be null.
   std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
+  // Node::Open() calls this if the store must come from the archive. May be null.
+  std::function<Status(const StoreRebuild&)> rebuild_store;
+  // Called on a leader's node role. Returns whether a rebuild is likely to succeed. May be null.
+  std::function<bool()> is_archive_complete;
   // Called on the node role when an entry has become void and that is durable. May be null.
   std::function<void(const raft::Position&)> on_voided;
   // Called on the node role. The member cannot continue until it is restarted.

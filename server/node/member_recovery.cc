@@ -46,6 +46,10 @@ class MemberRecovery {
  private:
   [[nodiscard]] Status ReadLogFiles(const wal::Position& state);
   [[nodiscard]] Status OpenState();
+  [[nodiscard]] bool HasOtherVoter() const;
+  [[nodiscard]] bool IsLogWholeAfter(const wal::Position& state) const;
+  [[nodiscard]] bool MustRebuildStore(const Status& opened) const;
+  [[nodiscard]] Status RebuildStore();
   [[nodiscard]] Status OpenMachine(Result<std::unique_ptr<kv::Engine>> engine);
   [[nodiscard]] Status CheckLog();
   [[nodiscard]] Status BeginLog(std::optional<wal::Position> reset_to);
@@ -131,9 +135,19 @@ Status MemberRecovery::BeginLog(std::optional<wal::Position> reset_to) {
 }
 
 // If the store is damaged and a leader may send a new one, the member starts without its state.
-// Otherwise the start fails, before anything is changed.
+// If neither a leader nor the archive can help, the start fails, before anything is changed.
 Status MemberRecovery::OpenState() {
   Status opened = OpenMachine(sources_.states->OpenActive());
+  // Without its state, a member cannot tell whether it has applied the entry to be voided.
+  const bool needs_own_store = must_force_ || files_->record().phase == MemberPhase::kForced ||
+                               options_.void_entry.has_value();
+  member_->can_rebuild = sources_.rebuild_store != nullptr && !needs_own_store;
+  if (MustRebuildStore(opened)) {
+    KEEL_RETURN_IF_ERROR(RebuildStore());
+    opened = OpenMachine(sources_.states->OpenActive());
+    // If the old store cannot be removed, the next start does that.
+    if (opened.ok()) (void)sources_.states->RemoveReplaced();
+  }
   if (opened.code() != Code::kDataLoss) return opened;
   // Only the store could tell which of the damaged entries are needed.
   if (recovered_.report.damage.has_value() || !recovered_.report.found) {
@@ -142,16 +156,53 @@ Status MemberRecovery::OpenState() {
         "majority of the members is healthy, delete the store (kv/ in the data directory) and "
         "start this member again. The damage");
   }
-  const MemberRecord& record = files_->record();
-  const bool is_forced = must_force_ || record.phase == MemberPhase::kForced;
-  const raft::InitialState restored = reader_->Finish(DecodeConfigEntry(record.config).config);
-  // Without its state, a member cannot tell whether it has applied the entry to be voided.
-  if (is_forced || options_.void_entry.has_value() ||
-      !restored.configs().current().HasVoterBesides(options_.raft.id)) {
-    return opened;
+  if (needs_own_store || !HasOtherVoter()) {
+    const Status& failure = member_->rebuild_failure;
+    return failure.ok() ? opened : opened.WithContext(std::string(failure.message()));
   }
   has_stand_in_ = true;
   return OpenMachine(sources_.states->OpenStandIn(opened));
+}
+
+bool MemberRecovery::HasOtherVoter() const {
+  const raft::InitialState restored =
+      reader_->Finish(DecodeConfigEntry(files_->record().config).config);
+  return restored.configs().current().HasVoterBesides(options_.raft.id);
+}
+
+bool MemberRecovery::IsLogWholeAfter(const wal::Position& state) const {
+  LogReader reader;
+  const auto read = wal::Recover(sources_.files, LogOptionsOf(options_, *files_), &reader, state);
+  return read.ok() && !read->report.damage.has_value();
+}
+
+// A member first waits for its peers, unless it has none, or would lose damaged entries of its log
+// that a newer state makes needless. Damage to a large value hits both the store and the log.
+bool MemberRecovery::MustRebuildStore(const Status& opened) const {
+  const MemberRecord& record = files_->record();
+  if (!member_->can_rebuild || record.archive.empty()) return false;
+  if (!opened.ok() && opened.code() != Code::kDataLoss) return false;
+  if (record.needs_archive) return true;
+  const kv::StoreState state = opened.ok() ? member_->machine->store().state() : kv::StoreState();
+  if (recovered_.report.damage.has_value() &&
+      !IsLogWholeAfter({state.applied, state.applied_term})) {
+    return IsLogWholeAfter(kStateWithAllEntries);
+  }
+  return (!opened.ok() || state.applied < recovered_.report.base.index) && !HasOtherVoter();
+}
+
+// After a failure the start goes on with the old store. After a stop, the next start tries again.
+Status MemberRecovery::RebuildStore() {
+  member_->machine.reset();
+  MemberRecord record = files_->record();
+  member_->rebuild_failure =
+      sources_.rebuild_store({.record = record,
+                              .files = sources_.files,
+                              .log = LogOptionsOf(options_, *files_),
+                              .states = sources_.states,
+                              .version_max = options_.program_version.version_max});
+  if (member_->rebuild_failure.code() == Code::kCancelled) return member_->rebuild_failure;
+  return std::exchange(record.needs_archive, false) ? files_->Save(record) : Status();
 }
 
 Status MemberRecovery::OpenMachine(Result<std::unique_ptr<kv::Engine>> engine) {

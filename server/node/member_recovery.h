@@ -2,8 +2,9 @@
 // starts with.
 //
 // Recovery also makes the files agree with each other: it marks a log that has lost entries as
-// damaged, resets a log that is behind the state, and carries out --force-new-cluster. All of that
-// is durable before the member sends a message. It blocks the calling thread, before any role runs.
+// damaged, resets a log that is behind the state, has a store that no peer can replace rebuilt from
+// the archive, and carries out --force-new-cluster. All of that is durable before the member sends
+// a message. It blocks the calling thread, before any role runs.
 #pragma once
 
 #include <cstdint>
@@ -40,6 +41,21 @@ struct RecoveredMember {
   VoidedEntries voided;
   // True if the state has everything that the member has shown to clients before it stopped.
   bool has_kept_state = false;
+  // These two are those of ArchiveFallback::Options.
+  bool can_rebuild = false;
+  Status rebuild_failure = {};
+};
+
+// With this state, wal::Recover skips all damage that it can, and raises the base above it.
+inline constexpr wal::Position kStateWithAllEntries{Index(UINT64_MAX), Term()};
+
+// A member whose store must be rebuilt from the archive (server/backup/restore/store_rebuild.h).
+struct StoreRebuild {
+  const MemberRecord& record;
+  FileSystem* files = nullptr;
+  wal::LogOptions log;
+  EngineStorage* states = nullptr;
+  uint32_t version_max = 0;
 };
 
 struct RecoverySources {
@@ -50,6 +66,8 @@ struct RecoverySources {
   std::function<void(const wal::RecoveryReport&)> on_log_read;
   // Called with the newest config before a new cluster is forced. May be null.
   std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
+  // Makes a store active that the log continues, or changes nothing. May be null.
+  std::function<Status(const StoreRebuild&)> rebuild_store;
 };
 
 // The member's phase must be kMember or kForced.

@@ -51,8 +51,16 @@ MemberStorage::MemberStorage(Links links, RecoveredMember* member)
                      .machine = &apply_.machine(),
                      .transport = environment_.transport,
                      .on_damaged = environment_.on_value_damaged,
-                     .on_repaired = environment_.on_value_repaired,
-                     .on_failed = StoreFailureHandler()}) {}
+                     .on_repaired = [this](const ValueName& name) { OnValueRepaired(name); },
+                     .on_failed = StoreFailureHandler()}),
+      fallback_({.core = &core_,
+                 .machine = &apply_.machine(),
+                 .record = &record_,
+                 .can_rebuild = member->can_rebuild,
+                 .last_failure = member->rebuild_failure,
+                 .is_archive_complete = environment_.is_archive_complete,
+                 .on_failed = links_.on_failed,
+                 .on_stuck = environment_.on_store_damage}) {}
 
 std::function<void(const Status&)> MemberStorage::StoreFailureHandler() {
   return [this](const Status& status) { installation_.OnStoreFailed(status); };
@@ -111,7 +119,7 @@ SnapshotInstallation::Options MemberStorage::InstallationOptions() {
           .record = &record_,
           .on_state_replaced = on_state_replaced,
           .on_installed = on_installed,
-          .on_failed = links_.on_failed,
+          .on_failed = [this](const Status& status) { fallback_.Fail(status); },
           .on_damage = on_damage};
 }
 
@@ -163,6 +171,11 @@ void MemberStorage::OnApplied(AppliedBatch batch) {
   const bool is_slow = apply_times_.OnApplied(&batch, NowMs());
   if (is_slow && environment_.on_slow_apply) environment_.on_slow_apply(batch);
   links_.on_applied(std::move(batch));
+}
+
+void MemberStorage::OnValueRepaired(const ValueName& name) {
+  fallback_.OnPeerHelps();
+  if (environment_.on_value_repaired) environment_.on_value_repaired(name);
 }
 
 void MemberStorage::StartFetches(const raft::Output& out) {
@@ -236,6 +249,7 @@ void MemberStorage::Maintain() {
   if (installation_.is_store_usable()) maintenance_.Advance();
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
+  fallback_.CheckStore(NowMs());
 }
 
 void MemberStorage::Close(std::function<bool()> is_clean, OnceCallback<Status> done) {

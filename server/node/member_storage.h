@@ -21,6 +21,7 @@
 #include "server/node/member_recovery.h"
 #include "server/node/options.h"
 #include "server/node/shutdown.h"
+#include "server/node/snapshots/archive_fallback.h"
 #include "server/node/snapshots/snapshot_installation.h"
 #include "server/node/snapshots/snapshot_sender.h"
 #include "server/node/step_queue.h"
@@ -70,7 +71,7 @@ class MemberStorage {
 
   // Asks the core to drop the entries that nobody needs; see LogRetention::Target.
   void RequestLogCompaction(Index skipped);
-  // Called periodically. Frees the store's space, flushes it, and asks for damaged values.
+  // Called periodically. Frees the store's space, flushes it, and sees to its damage.
   void Maintain();
 
   // Makes everything durable. If that succeeds and `is_clean` then holds, the file `member` records
@@ -96,6 +97,7 @@ class MemberStorage {
   [[nodiscard]] const SnapshotSender& sender() const { return sender_; }
   [[nodiscard]] SnapshotInstallation& installation() { return installation_; }
   [[nodiscard]] const SnapshotInstallation& installation() const { return installation_; }
+  [[nodiscard]] ArchiveFallback& fallback() { return fallback_; }
   [[nodiscard]] ValueRepair& value_repair() { return value_repair_; }
 
  private:
@@ -103,6 +105,7 @@ class MemberStorage {
   [[nodiscard]] SnapshotSender::Options SenderOptions();
   [[nodiscard]] SnapshotInstallation::Options InstallationOptions();
   void OnApplied(AppliedBatch batch);
+  void OnValueRepaired(const ValueName& name);
   [[nodiscard]] uint64_t NowMs() const { return steps_.NowMs(); }
 
   const Links links_;
@@ -124,6 +127,7 @@ class MemberStorage {
   SnapshotSender sender_;
   SnapshotInstallation installation_;
   ValueRepair value_repair_;
+  ArchiveFallback fallback_;
 };
 
 }  // namespace keel::node

@@ -29,7 +29,8 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
                                 .states = environment.states,
                                 .apply_marker = environment.apply_marker.get(),
                                 .on_log_read = environment.on_log_read,
-                                .check_cluster_is_lost = environment.check_cluster_is_lost};
+                                .check_cluster_is_lost = environment.check_cluster_is_lost,
+                                .rebuild_store = environment.rebuild_store};
   KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
                         RecoverMember(std::move(options), sources, std::move(files)));
   const std::string saved_config = member.files->record().config;
@@ -211,6 +212,7 @@ void Node::Dispatch(NodeId from, PeerMessage* message) {
       node.requests_.proposals().OnReply(m, node.NowMs());
     }
     void operator()(SnapshotChunk& m) const {
+      node.storage_.fallback().OnPeerHelps();
       node.storage_.installation().OnChunk(from, std::move(m));
     }
     void operator()(const SnapshotAck& m) const { node.storage_.sender().OnAck(from, m); }
@@ -383,6 +385,7 @@ void Node::RunPeriodicTasks() {
   storage_.installation().RunPeriodicTasks(leadership_.leader, now_ms);
   if (shutdown_.is_closed()) return;
   requests_.leases().requests().RunPeriodicTasks(now_ms);
+  if (holds_state()) storage_.fallback().RecordAddress();
   storage_.Maintain();
   const kv::TimeStamp stamp = MakeTimeStamp();
   status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);

@@ -13,6 +13,7 @@
 #include "kv/index/archive_records.h"
 #include "server/backup/archive/find.h"
 #include "server/backup/rehearsal/archive_probe.h"
+#include "server/backup/restore/store_rebuild.h"
 #include "server/backup/s3/address.h"
 #include "server/log/log.h"
 #include "server/process/threads/allocator.h"
@@ -32,6 +33,8 @@ constexpr uint64_t kAccessPauseUsMax = 60'000'000;
 constexpr std::chrono::seconds kFlushTimeout(3);
 constexpr uint64_t kFollowSettingsEveryUs = 100'000;
 constexpr std::chrono::seconds kRetireTimeout(10);
+// An archive that is further behind may be out of reach.
+constexpr uint64_t kCompleteExposureMsMax = 10'000;
 // A leader yields to a fitter member after five election timeouts.
 constexpr uint64_t kYieldTimeouts = 15;
 
@@ -225,13 +228,41 @@ ArchiveRunner::ArchiveRunner(const Config& config, FileSystem* disk, const Clock
 
 ArchiveRunner::~ArchiveRunner() { Stop(); }
 
+Status ArchiveRunner::LoadKey() {
+  if (config_.archive_key_file.empty()) return {};
+  const Result<std::string> read = ReadKeyFile(disk_, config_.archive_key_file);
+  if (!read.ok()) return read.status().WithContext("--archive-key-file");
+  key_ = *read;
+  return {};
+}
+
+Status ArchiveRunner::RebuildStore(const node::StoreRebuild& member,
+                                   const std::function<bool()>& must_stop) {
+  KEEL_LOG(kWarning, "store_rebuilding")
+      .Text("archive", member.record.archive)
+      .Text("reason", "the member neither serves nor votes until it has replayed the archive");
+  const auto open = [&](const std::string& address) {
+    return backup::OpenStore(address, {disk_, clock_, must_stop});
+  };
+  const auto on_progress = [&] {
+    return must_stop() ? Cancelled("the member is stopping") : Status();
+  };
+  const Status loaded = LoadKey();
+  const Result<kv::StoreState> built =
+      loaded.ok() ? restore::RebuildStore(member, {open, key_, on_progress}) : loaded;
+  if (built.ok()) {
+    KEEL_LOG(kWarning, "store_rebuilt")
+        .Number("index", built->applied)
+        .Text("reason", "a copy from the archive has replaced the damaged store; check the disk");
+  } else if (built.status().code() != Code::kCancelled) {
+    KEEL_LOG(kError, "store_rebuild_failed").Text("reason", built.status().message());
+  }
+  return built.status();
+}
+
 Status ArchiveRunner::Start(node::Node* node, std::function<bool()> is_replaced) {
   is_replaced_ = std::move(is_replaced);
-  if (!config_.archive_key_file.empty()) {
-    const Result<std::string> read = ReadKeyFile(disk_, config_.archive_key_file);
-    if (!read.ok()) return read.status().WithContext("--archive-key-file");
-    key_ = *read;
-  }
+  KEEL_RETURN_IF_ERROR(LoadKey());
   if (!config_.archive.empty()) {
     const auto place = backup::OpenStore(config_.archive, {.files = disk_, .clock = clock_});
     if (!place.ok()) return place.status().WithContext("--archive");
@@ -328,6 +359,16 @@ uint64_t ArchiveRunner::rehearsal_interval_ms() const {
 bool ArchiveRunner::is_unwritable() const {
   const MutexLock lock(&mutex_);
   return instance_ != nullptr && instance_->is_unwritable();
+}
+
+bool ArchiveRunner::IsComplete() const {
+  const ArchiveCounts now = counts();
+  if (!now.leader.is_active || now.exposure_ms > kCompleteExposureMsMax) return false;
+  const RecordedArchive recorded(*node_->view());
+  const backup::Base* const base = recorded.catalogue.BaseOfEnd();
+  const auto is_bad = [&](const auto& part) { return recorded.rehearsals.IsUnreadable(part); };
+  return base != nullptr && !is_bad(*base) &&
+         std::ranges::none_of(recorded.catalogue.RunsAfter(base->at.index), is_bad);
 }
 
 ArchiveCounts ArchiveRunner::counts() const {

@@ -31,6 +31,10 @@ class ArchiveRunner {
   ArchiveRunner(const ArchiveRunner&) = delete;
   ArchiveRunner& operator=(const ArchiveRunner&) = delete;
 
+  // Rebuilds the member's store from the archive, before Start(). It blocks, and returns CANCELLED
+  // soon after `must_stop` has returned true.
+  [[nodiscard]] Status RebuildStore(const node::StoreRebuild& member,
+                                    const std::function<bool()>& must_stop);
   [[nodiscard]] Status Start(node::Node* node, std::function<bool()> is_replaced = nullptr);
   // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
   // members loses nothing.
@@ -42,6 +46,8 @@ class ArchiveRunner {
   [[nodiscard]] const std::string& key() const { return key_; }
   [[nodiscard]] bool is_enabled() const;
   [[nodiscard]] bool is_unwritable() const;
+  // Returns whether this leader archives now, and knows of no gap or damage after the newest base.
+  [[nodiscard]] bool IsComplete() const;
   [[nodiscard]] uint64_t rehearsal_interval_ms() const;
   [[nodiscard]] ArchiveCounts counts() const;
   [[nodiscard]] uint64_t rehearsals_skipped() const;
@@ -51,6 +57,7 @@ class ArchiveRunner {
  private:
   class Instance;
 
+  [[nodiscard]] Status LoadKey();
   void FollowSettings();
   void ReportDegraded();
   void Retire();

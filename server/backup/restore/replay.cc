@@ -61,13 +61,6 @@ Result<uint64_t> RevisionsOf(const backup::ArchivedEntry& entry, const kv::Store
   return count;
 }
 
-std::optional<kv::ChainHash> CheckpointIn(const backup::ArchivedEntry& entry) {
-  const auto command = DecodeArchived(entry);
-  const auto* record =
-      command.has_value() ? std::get_if<kv::ArchiveRecord>(&command->operation) : nullptr;
-  return record == nullptr ? std::nullopt : backup::DecodeCheckpoint(*record);
-}
-
 class Replayer {
  public:
   explicit Replayer(ReplayOptions options) : options_(std::move(options)) {}
@@ -80,7 +73,7 @@ class Replayer {
     replayed_.checked = state().applied;
     checked_revision_ = state().revision;
     for (const kv::ChainHash& checkpoint : options_.checkpoints) Expect(checkpoint);
-    while (!replayed_.met_target) {
+    while (!replayed_.met_target && state().applied < options_.last) {
       if (ReachedRevision()) {
         replayed_.met_target = true;
         break;
@@ -143,6 +136,7 @@ class Replayer {
       if (const auto checkpoint = CheckpointIn(entry)) Expect(*checkpoint);
     }
     KEEL_RETURN_IF_ERROR(CheckHash());
+    entries = entries.first(std::min<uint64_t>(entries.size(), options_.last - state().applied));
     while (!entries.empty()) {
       if (ReachedRevision()) break;
       auto next = FirstBatchOf(entries);
@@ -191,6 +185,13 @@ std::optional<kv::Command> DecodeArchived(const backup::ArchivedEntry& entry) {
   if (static_cast<raft::EntryKind>(entry.kind) != raft::EntryKind::kCommand) return std::nullopt;
   const auto envelope = node::DecodeEnvelope(entry.payload);
   return envelope.has_value() ? kv::DecodeCommand(envelope->command) : std::nullopt;
+}
+
+std::optional<kv::ChainHash> CheckpointIn(const backup::ArchivedEntry& entry) {
+  const auto command = DecodeArchived(entry);
+  const auto* record =
+      command.has_value() ? std::get_if<kv::ArchiveRecord>(&command->operation) : nullptr;
+  return record == nullptr ? std::nullopt : backup::DecodeCheckpoint(*record);
 }
 
 Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine) {

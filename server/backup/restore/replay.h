@@ -27,6 +27,8 @@ namespace keel::restore {
 
 // Returns nothing if the entry has no command.
 [[nodiscard]] std::optional<kv::Command> DecodeArchived(const backup::ArchivedEntry& entry);
+// Returns the hash of the leader's state if the entry is a record of the archive's catalogue.
+[[nodiscard]] std::optional<kv::ChainHash> CheckpointIn(const backup::ArchivedEntry& entry);
 // Applies at least one entry. The first must directly follow the machine's last one.
 Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::StateMachine* machine);
 
@@ -34,6 +36,7 @@ struct ReplayOptions {
   std::unique_ptr<kv::Engine> engine;
   uint32_t version_max = node::kClusterVersionMax;
   Target target;
+  Index last = Index(UINT64_MAX);           // the replay also ends after this entry
   backup::ArchiveReader* reader = nullptr;  // starts after the last entry that the engine contains
   std::vector<kv::ChainHash> checkpoints = {};  // besides those in the log
   bool skips_hash_check = false;

@@ -42,7 +42,8 @@ void SnapshotInstallation::CheckStore(uint64_t now_ms) {
   if (give_up_ms_ == 0) give_up_ms_ = now_ms + kNewStoreTimeoutMs;
   if (now_ms < give_up_ms_) return;
   std::string advice =
-      "no leader has sent a new store; start this member again when a healthy one runs";
+      "no leader has sent a new store; start this member again when a healthy one runs, or run "
+      "keelctl restore if there is none";
   if (options_.core->log().base().index.IsNone()) {
     advice +=
         ". Or move kv/ out of its data directory first, because its log still has every write";

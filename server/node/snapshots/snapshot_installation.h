@@ -7,7 +7,8 @@
 //
 // A snapshot also repairs a damaged store (raft/rebuild.cc), so this class reports damage to the
 // core. If the member's own work needs the damaged part, the store is *unusable*: the member then
-// serves no client, but votes and keeps its log. It stops if no snapshot comes.
+// serves no client, but votes and keeps its log. It fails if no snapshot comes, and may then turn
+// to the archive (archive_fallback.h).
 //
 // The node owns the object, and it belongs to the node role.
 #pragma once

@@ -25,6 +25,15 @@ namespace keel::node {
   return DetailsOf(ending).reason == DetailsOf(StoreWasDropped()).reason;
 }
 
+// A node ends with this after it has decided to rebuild its store. Open it again.
+[[nodiscard]] inline Status StoreNeedsArchive() {
+  return WithKind(Aborted("no peer has repaired the store, so the archive must rebuild it"),
+                  ErrorKind::kOther, "StoreNeedsArchive");
+}
+[[nodiscard]] inline bool DoesStoreNeedArchive(const Status& ending) {
+  return DetailsOf(ending).reason == DetailsOf(StoreNeedsArchive()).reason;
+}
+
 class EngineStorage {
  public:
   EngineStorage() = default;

@@ -36,6 +36,19 @@ bool IsPartOfUnfinished(const std::string& name) {
                      [&](const auto& file) { return file.first == name; });
 }
 
+void ReadArchiveFields(ByteReader* reader, MemberRecord* record) {
+  uint8_t needs_archive = 0;
+  std::string_view address;
+  reader->ReadByte(&needs_archive);
+  reader->ReadLengthPrefixed(&address);
+  record->needs_archive = needs_archive != 0;
+  record->archive = address;
+  while (reader->ok() && !reader->rest().empty()) {
+    reader->ReadLengthPrefixed(&address);
+    record->former_archives.emplace_back(address);
+  }
+}
+
 }  // namespace
 
 Status SyncParentOf(FileSystem* files, const std::string& directory) {
@@ -76,6 +89,12 @@ std::string EncodeMemberRecord(const MemberRecord& record) {
     AppendVarint64(&bytes, entry.index.value());
     AppendVarint64(&bytes, entry.term.value());
   }
+  if (!record.archive.empty()) {
+    AppendVarint64(&bytes, 0);  // no entry has this index
+    bytes.push_back(record.needs_archive ? 1 : 0);
+    AppendLengthPrefixed(&bytes, record.archive);
+    for (const std::string& address : record.former_archives) AppendLengthPrefixed(&bytes, address);
+  }
   AppendFixed64(&bytes, Checksum(bytes));
   return bytes;
 }
@@ -106,8 +125,12 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
   record.base = {Index(index), Term(term)};
   while (reader.ok() && !reader.rest().empty()) {
     reader.ReadVarint64(&index);
-    reader.ReadVarint64(&term);
-    record.voided.push_back({Index(index), Term(term)});
+    if (index == 0) {
+      ReadArchiveFields(&reader, &record);
+    } else {
+      reader.ReadVarint64(&term);
+      record.voided.push_back({Index(index), Term(term)});
+    }
   }
   if (!reader.AtEnd() || begin != magic::kMember || format != kRecordFormat || member == 0) {
     return std::nullopt;

@@ -59,6 +59,11 @@ struct MemberRecord {
   raft::Position base;
   std::string config;
   std::vector<raft::Position> voided = {};  // see server/node/apply/voided_entries.h
+  // The setting `archive` as this member has last applied it, for the time when its store is
+  // unreadable. Empty: there is no archive, and then the next two fields are not saved.
+  std::string archive = {};
+  std::vector<std::string> former_archives = {};  // the newest first
+  bool needs_archive = false;                     // see server/node/snapshots/archive_fallback.h
 
   friend bool operator==(const MemberRecord&, const MemberRecord&) = default;
 };

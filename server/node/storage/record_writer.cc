@@ -7,10 +7,17 @@
 
 namespace keel::node {
 
+namespace {
+
+constexpr size_t kFormerArchivesMax = 4;
+
+}  // namespace
+
 RecordWriter::RecordWriter(Options options, std::unique_ptr<MemberFiles> files)
     : options_(std::move(options)),
       files_(std::move(files)),
-      newest_config_(files_->record().config) {}
+      newest_config_(files_->record().config),
+      archive_(files_->record().archive) {}
 
 void RecordWriter::SaveConfig(const raft::Position& base, std::string config, Task then) {
   if (KEEL_MUTANT(kMembersForgotten)) return std::move(then)();
@@ -73,6 +80,43 @@ void RecordWriter::OnVoidedSaved() {
   after_voided_.pop_front();
   if (is_stopped_) return;
   for (Task& then : waiting) std::move(then)();
+}
+
+// One save runs at a time, so that a retry cannot overtake a later address.
+void RecordWriter::SaveArchive(const std::string& address) {
+  if (address == archive_ || std::exchange(is_saving_archive_, true)) return;
+  archive_ = address;
+  const auto change = [address](MemberRecord* record) {
+    std::vector<std::string>& former = record->former_archives;
+    std::erase(former, address);
+    if (!record->archive.empty()) former.insert(former.begin(), record->archive);
+    former.resize(address.empty() ? 0 : std::min(former.size(), kFormerArchivesMax));
+    record->archive = address;
+  };
+  options_.roles.wal->Post(
+      [this, change] { TryChange(change, [this] { is_saving_archive_ = false; }); });
+}
+
+void RecordWriter::SaveNeedsArchive(Task then) {
+  options_.roles.wal->Post([this, then = std::move(then)]() mutable {
+    TryChange([](MemberRecord* record) { record->needs_archive = true; }, std::move(then));
+  });
+}
+
+void RecordWriter::TryChange(std::function<void(MemberRecord*)> change, Task then) {
+  MemberRecord record = files_->record();
+  change(&record);
+  const Status status = files_->Save(record);
+  if (status.code() == Code::kResourceExhausted) {
+    options_.roles.wal->PostAfter(
+        options_.full_disk_retry_us,
+        [this, change, then = std::move(then)]() mutable { TryChange(change, std::move(then)); });
+    return;
+  }
+  options_.roles.node->Post([this, status, then = std::move(then)]() mutable {
+    if (is_stopped_) return;
+    status.ok() ? std::move(then)() : options_.on_failed(status);
+  });
 }
 
 // If the mark cannot be written, the next start only has to wait for a leader.

@@ -44,6 +44,10 @@ class RecordWriter {
   [[nodiscard]] bool is_saving_voided() const { return !after_voided_.empty(); }
   // Calls `then` once the newest list is durable. Requires is_saving_voided().
   void AfterVoided(Task then) { after_voided_.back().push_back(std::move(then)); }
+  // These two set the fields of MemberRecord. If the disk is full, the save is retried.
+  void SaveArchive(const std::string& address);
+  void SaveNeedsArchive(Task then);
+  [[nodiscard]] const std::string& archive() const { return archive_; }
   // See MemberFiles::MarkStop. This also works after Shutdown().
   void MarkStop(Index shown, Task done);
   // From now on, the callbacks of saved configs and lists are not called.
@@ -59,13 +63,16 @@ class RecordWriter {
   void TrySave(ConfigSave save);  // on the WAL role
   void OnSaved(ConfigSave* save, const Status& status);
   void OnVoidedSaved();
+  void TryChange(std::function<void(MemberRecord*)> change, Task then);  // on the WAL role
 
   const Options options_;
   const std::unique_ptr<MemberFiles> files_;
   std::string newest_config_;  // saved, or about to be saved
+  std::string archive_;        // likewise
   std::optional<ConfigSave> next_save_;
   std::deque<std::vector<Task>> after_voided_;  // for each list that is not durable yet
   bool is_saving_ = false;
+  bool is_saving_archive_ = false;
   bool is_stopped_ = false;
 };
 

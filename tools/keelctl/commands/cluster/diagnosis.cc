@@ -320,19 +320,19 @@ std::string AdviceForDamagedLog(const Case& c, const SurveyedMember& member) {
 
 void CheckDamage(const Case& c) {
   for (const SurveyedMember& each : c.after.members) {
-    if (each.metrics.ValueOr("keel_damaged_value_files", 0) >= 1) {
-      c.Find(
-          {.name = "values-damaged",
-           .what = "member " + each.name() + " has damaged values",
-           .meaning = "reads and backups that need them fail until a peer has sent a copy",
-           .advice =
-               "check its disk; if it persists, see docs/reference/recovery.md, Damaged values"});
+    const auto has = [&each](const char* metric) { return each.metrics.ValueOr(metric, 0) >= 1; };
+    if (has("keel_damaged_value_files")) {
+      c.Find({.name = "values-damaged",
+              .what = "member " + each.name() + " has damaged values",
+              .meaning = "reads and backups that need them fail until a peer has sent a copy",
+              .advice = "check its disk, and see docs/reference/recovery.md, Damaged values"});
     }
-    if (each.metrics.ValueOr("keel_store_damaged", 0) >= 1) {
+    if (has("keel_store_damaged") || has("keel_raft_state_lost")) {
       c.Find({.name = "store-damaged",
-              .what = "member " + each.name() + " has a damaged SSTable in its store",
-              .meaning = "it is no complete copy of the data until a healthy leader sends one",
-              .advice = "check its disk, and see docs/reference/recovery.md, A damaged store"});
+              .what = "member " + each.name() + " has a damaged or incomplete store",
+              .meaning = "it needs a new one from a healthy leader, or else from the archive",
+              .advice = "check its disk and its log; if neither can help, run `keelctl restore` "
+                        "(docs/reference/recovery.md, A damaged store)"});
     }
     if (!HasDamagedLog(each)) continue;
     c.Find({.name = "log-damaged",

@@ -28,6 +28,15 @@ TEST(MemberFiles, KeepsItsIdAndCountsItsStarts) {
   EXPECT_EQ((*again)->vote().boot, 2u);
 }
 
+TEST(MemberFiles, TheRecordKeepsTheArchivesBesideTheVoidedEntries) {
+  const MemberRecord record{.member = NodeId(3),
+                            .voided = {{Index(5), Term(2)}},
+                            .archive = "s3://bucket/keel",
+                            .former_archives = {"/mnt/b", "/mnt/a"},
+                            .needs_archive = true};
+  EXPECT_EQ(DecodeMemberRecord(EncodeMemberRecord(record)), record);
+}
+
 TEST(MemberFiles, RefusesTheDirectoryOfAnotherClusterAndSaysWhatToDo) {
   simfs::SimulatedFileSystem files;
   ASSERT_TRUE(

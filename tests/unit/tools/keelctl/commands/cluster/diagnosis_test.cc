@@ -271,6 +271,8 @@ TEST(Diagnosis, ReportsDamagedLogsAndDifferentStates) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("values-damaged"));
   survey.members[1] = Member(2, "keel_store_damaged 1\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("store-damaged"));
+  survey.members[1] = Member(2, "keel_raft_state_lost 1\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("store-damaged"));
   survey.members[1] = Member(2, "keel_state_hash 8\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("state-differs", "state-differs"));
   survey.members[1] = Member(2, "keel_state_hash 8\nkeel_state_hash_index 2048\n");

@@ -110,8 +110,11 @@ Status Member::Start() {
 
 Status Member::OpenPeerPort() {
   peers_ = std::make_unique<PeerPort>(
-      config_,
-      PeerPort::Environment{.clock = &clock_, .core = threads_->core.executor(), .inbox = inbox_});
+      config_, PeerPort::Environment{.clock = &clock_,
+                                     .core = threads_->core.executor(),
+                                     .inbox = inbox_,
+                                     .encode_backup_keys = std::bind_front(
+                                         &BackupKeys::EncodeForPeer, &backup_keys_)});
   return peers_->Listen(tls_->peers(), DrawRandom());
 }
 
@@ -149,7 +152,9 @@ Status Member::OpenDirectory() {
   if (became.code() == Code::kFailedPrecondition) directory_.EraseIfNew();
   needs_operator_ = !became.ok() && first_start.needs_operator();
   KEEL_RETURN_IF_ERROR(became);
-  return directory_.StartEncryption(keys, inbox_);
+  KEEL_RETURN_IF_ERROR(directory_.StartEncryption(keys, inbox_));
+  if (!config_.has_own_ca()) return {};
+  return backup_keys_.Load({directory_.disk(), config_.data_dir, keys.key});
 }
 
 Status Member::OpenNode() {
@@ -201,6 +206,12 @@ void Member::RunNode() {
                    .links = std::bind_front(&peers::PeerTransport::counts, peers_->transport()),
                    .archive = &archive_,
                    .archive_probe = &archive_probe_});
+  if (config_.has_own_ca()) {
+    backup_keys_.Start({.node = node_.get(),
+                        .executor = threads_->pool.executor(),
+                        .core = threads_->core.executor(),
+                        .prober = peers_->transport()});
+  }
   peers_->Join(directory_.record(), directory_.boot(),
                std::bind_front(&ConsoleReports::Encode, reports_.get()));
   // The leader may send a long backlog before the Quota has measured the disk.
@@ -235,7 +246,8 @@ Status Member::StartArchive() {
                         .disk = directory_.disk(),
                         .node = node_.get(),
                         .name = config_.name,
-                        .key = archive_.key(),
+                        .key_file = archive_.key_file(),
+                        .recovery_key_path = RecoveryKeyPathOf(config_),
                         .restore_from_flag = config_.restore_from,
                         .archive_flag = config_.archive,
                         .fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get())});
@@ -251,6 +263,7 @@ Status Member::CreateClientPorts() {
                                .threads = threads_.get(),
                                .node = node_.get(),
                                .archive_probe = &archive_probe_,
+                               .backup_keys = &backup_keys_,
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
                                .audit = audit_.get(),
@@ -322,6 +335,7 @@ Status Member::ServeClients() {
 Status Member::Stop() {
   if (threads_ == nullptr) return {};
   readiness_.Stop();
+  backup_keys_.Stop();
   archive_.Flush();
   std::future<void> drained;
   if (clients_ != nullptr) drained = clients_->Drain(peers_->is_removed());

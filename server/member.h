@@ -21,6 +21,7 @@
 #include "server/node/node.h"
 #include "server/node/storage/level_engine_storage.h"
 #include "server/process/archive_runner.h"
+#include "server/process/backup_keys.h"
 #include "server/process/client_ports.h"
 #include "server/process/console_reports.h"
 #include "server/process/metrics_page.h"
@@ -79,6 +80,7 @@ class Member {
   bool needs_operator_ = false;
   Readiness readiness_;
   DataDirectory directory_{config_, &clock_};
+  BackupKeys backup_keys_;  // it stays empty without --ca-dir
   std::unique_ptr<TlsContexts> tls_;
   std::unique_ptr<AuditFile> audit_;       // null without --audit-log-path
   std::unique_ptr<TraceExporter> traces_;  // null without --enable-distributed-tracing
@@ -94,7 +96,7 @@ class Member {
   std::unique_ptr<FlagReconciler> flags_;
   ArchiveProbe archive_probe_;
   std::unique_ptr<Scheduling> scheduling_;  // null if the policy is left alone
-  ArchiveRunner archive_{config_, directory_.disk(), &clock_};
+  ArchiveRunner archive_{config_, directory_.disk(), &clock_, &backup_keys_};
   std::unique_ptr<ClientPorts> clients_;
 };
 

@@ -1,7 +1,9 @@
 #include "base/crypto/crypt.h"
 
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/kdf.h>
 #include <openssl/rand.h>
 
 #include <utility>
@@ -25,6 +27,25 @@ std::string NonceOf(uint64_t number) {
   std::string nonce(kNonceBytes - sizeof(number), '\0');
   AppendFixed64(&nonce, number);
   return nonce;
+}
+
+std::optional<std::string> RunKeyWrap(std::string_view key, std::string_view input, bool wraps) {
+  constexpr size_t kAddedBytesMax = 16;
+  KEEL_CHECK(key.size() == kKeyBytes) << "an AES-256 key";
+  const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> context(
+      EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
+  std::string output(input.size() + kAddedBytesMax, '\0');
+  int size = 0;
+  if (EVP_CipherInit_ex(context.get(), EVP_aes_256_wrap_pad(), nullptr, Bytes(key), nullptr,
+                        wraps ? 1 : 0) != 1 ||
+      EVP_CipherUpdate(context.get(), Bytes(&output), &size, Bytes(input),
+                       static_cast<int>(input.size())) != 1 ||
+      size <= 0) {
+    ERR_clear_error();  // TLS on this thread would take the error for its own
+    return std::nullopt;
+  }
+  output.resize(static_cast<size_t>(size));
+  return output;
 }
 
 }  // namespace
@@ -57,6 +78,31 @@ std::string Hmac(std::string_view key, std::string_view text) {
                   Bytes(&sum), &size) != nullptr)
       << "HMAC";
   return sum;
+}
+
+std::string Hkdf(std::string_view key, std::string_view info) {
+  const std::unique_ptr<EVP_PKEY_CTX, decltype(&EVP_PKEY_CTX_free)> context(
+      EVP_PKEY_CTX_new_id(EVP_PKEY_HKDF, nullptr), EVP_PKEY_CTX_free);
+  std::string derived(kKeyBytes, '\0');
+  size_t size = derived.size();
+  const bool done =
+      EVP_PKEY_derive_init(context.get()) == 1 &&
+      EVP_PKEY_CTX_set_hkdf_md(context.get(), EVP_sha256()) == 1 &&
+      EVP_PKEY_CTX_set1_hkdf_key(context.get(), Bytes(key), static_cast<int>(key.size())) == 1 &&
+      EVP_PKEY_CTX_add1_hkdf_info(context.get(), Bytes(info), static_cast<int>(info.size())) == 1 &&
+      EVP_PKEY_derive(context.get(), Bytes(&derived), &size) == 1;
+  KEEL_CHECK(done) << "HKDF-SHA256";
+  return derived;
+}
+
+std::string WrapKeys(std::string_view key, std::string_view bytes) {
+  std::string wrapped = RunKeyWrap(key, bytes, /*wraps=*/true).value_or("");
+  KEEL_CHECK(!wrapped.empty()) << "AES key wrap";
+  return wrapped;
+}
+
+std::optional<std::string> UnwrapKeys(std::string_view key, std::string_view wrapped) {
+  return RunKeyWrap(key, wrapped, /*wraps=*/false);
 }
 
 std::string Sha256Of(std::string_view bytes) {
@@ -148,30 +194,6 @@ Result<std::string> Cipher::Open(const Block& block) {
 
 uint64_t Cipher::MaskFor(std::string_view place) const {
   return DecodeFixed64(Hmac(key_, place).data());
-}
-
-Result<std::unique_ptr<Cipher>> OpenCipher(const CipherRequest& wanted) {
-  if (!wanted.is_encrypted) {
-    if (wanted.key.empty()) return std::unique_ptr<Cipher>();
-    return FailedPrecondition(
-        wanted.file +
-        " is not encrypted, although a key was given: somebody without the key may have put it "
-        "there, so keeld with --archive-key-file never accepts it. If you trust it, read or "
-        "restore it with keelctl, and leave out --key-file; beside --recovery-key, give an empty "
-        "one, as --key-file=");
-  }
-  if (wanted.key.empty()) {
-    return FailedPrecondition(wanted.file +
-                              " is encrypted: give the key that it was saved with "
-                              "(--key-file, or --archive-key-file for keeld)");
-  }
-  auto cipher = std::make_unique<Cipher>(Cipher::Options{.key = wanted.key, .salt = wanted.salt});
-  if (cipher->key_check() != wanted.key_check) {
-    return FailedPrecondition(wanted.file +
-                              " was encrypted with another key: give that key with --key-file, or "
-                              "--archive-key-file for keeld");
-  }
-  return cipher;
 }
 
 }  // namespace keel

@@ -1,4 +1,4 @@
-// SHA-256, and AES-256-GCM with the key of a key file, by OpenSSL.
+// SHA-256, the derivation and wrapping of keys, and AES-256-GCM, by OpenSSL.
 //
 // A key file has 32 bytes, or the same as 64 hexadecimal digits and a newline. Each backup file is
 // encrypted with its own key, the HMAC-SHA256 of a random salt under the key file's key. So one key
@@ -53,6 +53,12 @@ inline constexpr size_t kKeyTextBytesMax = 2 * kKeyBytes + 2;
 [[nodiscard]] Result<std::string> RandomBytes(size_t size);
 // Returns the HMAC-SHA256 of `text`.
 [[nodiscard]] std::string Hmac(std::string_view key, std::string_view text);
+// Derives a key with HKDF-SHA256 (RFC 5869), without a salt. Each `info` gives an independent one.
+[[nodiscard]] std::string Hkdf(std::string_view key, std::string_view info);
+// Encrypts keys by AES key wrap with padding (RFC 5649), which needs no nonce. Requires some bytes.
+[[nodiscard]] std::string WrapKeys(std::string_view key, std::string_view bytes);
+// Returns nothing for another key, and for bytes that were changed.
+[[nodiscard]] std::optional<std::string> UnwrapKeys(std::string_view key, std::string_view wrapped);
 
 class Cipher {
  public:
@@ -86,18 +92,5 @@ class Cipher {
   uint32_t key_check_ = 0;
   std::unique_ptr<evp_cipher_ctx_st, Free> context_;
 };
-
-// The facts about encryption in a file's header, and the key that the user gave.
-struct CipherRequest {
-  std::string file;  // for error messages
-  std::string key;   // from a key file; empty: none was given
-  bool is_encrypted = false;
-  std::string salt;
-  uint32_t key_check = 0;
-};
-// Returns the cipher for a file, or null if the file is not encrypted and no key was given. Returns
-// FAILED_PRECONDITION if the key is missing or wrong. It also does so if a key was given but the
-// file is not encrypted, because such a file may come from somebody without the key.
-[[nodiscard]] Result<std::unique_ptr<Cipher>> OpenCipher(const CipherRequest& wanted);
 
 }  // namespace keel

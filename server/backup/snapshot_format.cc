@@ -24,6 +24,7 @@ std::string EncodeFileHeader(const FileHeader& header) {
       << "the salt has the wrong length";
   bytes.append(header.is_encrypted ? header.salt : std::string(kSaltBytes, '\0'));
   AppendFixed32(&bytes, header.key_check);
+  AppendFixed64(&bytes, header.key_id);
   bytes.resize(kFileHeaderBytes - kChecksumBytes, '\0');
   AppendChecksum(&bytes);
   return bytes;
@@ -61,6 +62,7 @@ Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   std::string_view salt;
   reader.ReadBytes(kSaltBytes, &salt);
   reader.ReadFixed32(&header.key_check);
+  reader.ReadFixed64(&header.key_id);
   if (!reader.ok() || compression != kZstd || encryption > kAes256Gcm) {
     return FailedPrecondition(
         "its compression or encryption is unknown: use the keelctl that wrote the file, or a newer "

@@ -28,6 +28,7 @@ struct FileHeader {
   bool is_encrypted = false;
   std::string salt;  // kSaltBytes bytes; zeros unless encrypted
   uint32_t key_check = 0;
+  uint64_t key_id = 0;
 
   friend bool operator==(const FileHeader&, const FileHeader&) = default;
 };

@@ -27,21 +27,21 @@ Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(const Optio
   KEEL_ASSIGN_OR_RETURN(auto file,
                         options.files->OpenReadable(options.path, AccessPattern::kSequential));
   std::unique_ptr<SnapshotFileReader> reader(new SnapshotFileReader(options.path, std::move(file)));
-  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(options.key); }));
+  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(options.keys); }));
   return reader;
 }
 
 Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(ObjectStore* store,
                                                                      const std::string& name,
-                                                                     const std::string& key) {
+                                                                     const Keys& keys) {
   KEEL_ASSIGN_OR_RETURN(auto file, store->Open(name));
   std::unique_ptr<SnapshotFileReader> reader(
       new SnapshotFileReader(store->address() + "/" + name, std::move(file)));
-  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(key); }));
+  KEEL_RETURN_IF_ERROR(ReadAgainIfDamaged([&] { return reader->ReadEnds(keys); }));
   return reader;
 }
 
-Status SnapshotFileReader::ReadEnds(const std::string& key) {
+Status SnapshotFileReader::ReadEnds(const Keys& keys) {
   KEEL_ASSIGN_OR_RETURN(const uint64_t size, file_->SizeBytes());
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read(0, kFileHeaderBytes));
   auto header = DecodeFileHeader(bytes);
@@ -63,11 +63,8 @@ Status SnapshotFileReader::ReadEnds(const std::string& key) {
                             std::to_string(trailer_.file_bytes)));
   }
   ChainStart start{.seed = ChainSeed(bytes)};
-  KEEL_ASSIGN_OR_RETURN(start.cipher, OpenCipher({.file = path_,
-                                                  .key = key,
-                                                  .is_encrypted = header_.is_encrypted,
-                                                  .salt = header_.salt,
-                                                  .key_check = header_.key_check}));
+  KEEL_ASSIGN_OR_RETURN(start.cipher, keys.OpenCipher(path_, {header_.is_encrypted, header_.salt,
+                                                              header_.key_check, header_.key_id}));
   opener_ = std::make_unique<BlockOpener>(std::move(start));
   sum_.Add(bytes);
   offset_ = kFileHeaderBytes;

@@ -16,6 +16,7 @@
 #include "base/ids.h"
 #include "base/result.h"
 #include "server/backup/blocks.h"
+#include "server/backup/keys.h"
 #include "server/backup/snapshot_format.h"
 #include "server/backup/store/object_store.h"
 
@@ -54,12 +55,12 @@ class SnapshotFileReader {
   struct Options {
     FileSystem* files = nullptr;
     std::string path;
-    std::string key;  // from the key file; empty: none was given
+    Keys keys;
   };
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileReader>> Open(const Options& options);
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileReader>> Open(ObjectStore* store,
                                                                         const std::string& name,
-                                                                        const std::string& key);
+                                                                        const Keys& keys);
 
   // Returns the next chunk. Returns an empty text after the last one, once the file's totals and
   // checksum are verified.
@@ -76,7 +77,7 @@ class SnapshotFileReader {
   SnapshotFileReader(std::string path, std::unique_ptr<ReadableFile> file)
       : path_(std::move(path)), file_(std::move(file)) {}
 
-  Status ReadEnds(const std::string& key);
+  Status ReadEnds(const Keys& keys);
   [[nodiscard]] Result<std::string> Read(uint64_t offset, size_t size) const;
   Status ReadBlock();
   Status CheckTotals();

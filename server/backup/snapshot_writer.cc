@@ -56,12 +56,13 @@ Status SnapshotWriter::Begin(const kv::SnapshotHeader& header) {
              .applied_term = header.applied_term,
              .revision = header.revision,
              .saved_ms = options_.saved_ms,
-             .is_encrypted = !options_.key.empty()};
+             .is_encrypted = options_.keys.encrypts(),
+             .key_id = options_.keys.current().id};
   ChainStart start;
   if (header_.is_encrypted) {
     KEEL_ASSIGN_OR_RETURN(header_.salt, RandomBytes(kSaltBytes));
-    start.cipher =
-        std::make_unique<Cipher>(Cipher::Options{.key = options_.key, .salt = header_.salt});
+    start.cipher = std::make_unique<Cipher>(
+        Cipher::Options{.key = options_.keys.current().bytes, .salt = header_.salt});
     header_.key_check = start.cipher->key_check();
   }
   const std::string bytes = EncodeFileHeader(header_);

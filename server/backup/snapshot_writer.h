@@ -15,6 +15,7 @@
 #include "base/result.h"
 #include "kv/snapshot/snapshot_format.h"
 #include "server/backup/blocks.h"
+#include "server/backup/keys.h"
 #include "server/backup/serial_worker.h"
 #include "server/backup/snapshot_format.h"
 #include "server/backup/store/object_store.h"
@@ -27,7 +28,7 @@ class SnapshotWriter {
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
     uint64_t saved_ms = 0;
-    std::string key;  // from a key file; empty: not encrypted
+    Keys keys;
     // Whether the writer compresses and writes on its own thread.
     bool has_thread = false;
   };

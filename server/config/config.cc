@@ -157,6 +157,17 @@ void NoteSharedCa(Config* config) {
       "or set --peer-cert-allowed-cn or --peer-cert-allowed-hostname");
 }
 
+// A flag could switch on backups that nobody can decrypt after a disaster, or that are plain by
+// mistake.
+Status RefuseArchiveFlags(const Config& config) {
+  if (!config.has_own_ca() || (config.archive.empty() && config.archive_key_file.empty()))
+    return {};
+  return InvalidArgument(
+      std::string(config.archive.empty() ? "--archive-key-file" : "--archive") +
+      " is not for a cluster of `keelctl cluster init`, whose backups need only its recovery key: "
+      "remove the flag, and run `keelctl settings set archive ADDRESS --recovery-key FILE`");
+}
+
 // Without --data-dir, etcd and its images keep their data in other places than keeld does. A member
 // that replaces such an etcd must not start empty beside that data.
 Status ChooseDataDirectory(Config* config) {
@@ -247,6 +258,7 @@ std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {
 }
 
 Status CompleteConfig(std::string_view initial_cluster, Config* config) {
+  KEEL_RETURN_IF_ERROR(RefuseArchiveFlags(*config));
   if (config->data_dir.empty()) KEEL_RETURN_IF_ERROR(ChooseDataDirectory(config));
   const PortRules client_rules = {
       .has_certificate = !config->client_tls.certificate_file.empty() || config->client_auto_tls,

@@ -35,6 +35,8 @@ constexpr uint64_t kFollowSettingsEveryUs = 100'000;
 constexpr std::chrono::seconds kRetireTimeout(10);
 // An archive that is further behind may be out of reach.
 constexpr uint64_t kCompleteExposureMsMax = 10'000;
+// A new key usually arrives from a peer within so many polls of the settings.
+constexpr int kKeyWaitsMax = 20;
 // A leader yields to a fitter member after five election timeouts.
 constexpr uint64_t kYieldTimeouts = 15;
 
@@ -78,7 +80,9 @@ class ArchiveRunner::Instance {
   Instance(const Instance&) = delete;
   Instance& operator=(const Instance&) = delete;
 
-  [[nodiscard]] bool IsOutdated() const { return source_.IsOutdated(); }
+  [[nodiscard]] bool IsOutdated() const {
+    return source_.IsOutdated() || key_generation_ != KeyGeneration();
+  }
   [[nodiscard]] bool is_unwritable() const { return is_unwritable_; }
   // These two are null if there is no archive, or if this member cannot open it.
   [[nodiscard]] Archiver* archiver() const { return archiver_.get(); }
@@ -95,12 +99,18 @@ class ArchiveRunner::Instance {
   [[nodiscard]] std::string address() const {
     return source_.settings().TextOr(kv::Setting::kArchive, "");
   }
+  [[nodiscard]] uint64_t KeyGeneration() const {
+    return runner_->backup_keys_ == nullptr ? 0 : runner_->backup_keys_->generation();
+  }
+  [[nodiscard]] Result<backup::Keys> ChooseKeys() const;
   [[nodiscard]] Status Open();
   void CheckAccess(uint64_t pause_us);
   [[nodiscard]] Status TryAccess();
   void ReportAccess(const Status& access);
 
   ArchiveRunner* const runner_;
+  const uint64_t key_generation_ = KeyGeneration();
+  backup::Keys keys_;
   Status opened_;
   std::atomic<bool> is_stopping_ = false;
   std::atomic<bool> is_unwritable_ = false;
@@ -116,7 +126,19 @@ class ArchiveRunner::Instance {
   std::unique_ptr<ArchiveThreads> threads_;
 };
 
+Result<backup::Keys> ArchiveRunner::Instance::ChooseKeys() const {
+  const backup::Keys& key_file = runner_->key_file_;
+  if (address().empty() || key_file.encrypts() ||
+      source_.settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
+    return key_file;
+  }
+  if (runner_->config_.has_own_ca()) return runner_->backup_keys_->ForWriting(source_.sealed_ca());
+  return FailedPrecondition(
+      "the archive is encrypted: all members need the same --archive-key-file");
+}
+
 Status ArchiveRunner::Instance::Open() {
+  KEEL_ASSIGN_OR_RETURN(keys_, ChooseKeys());
   const kv::Settings& settings = source_.settings();
   const Clock* const clock = runner_->clock_;
   node::Node* const node = runner_->node_;
@@ -127,12 +149,8 @@ Status ArchiveRunner::Instance::Open() {
   Archiver::Options options{.cluster_id = node->cluster_id(),
                             .member = node->id(),
                             .seed = DecodeFixed64(random.data()),
-                            .key = runner_->key_};
+                            .keys = keys_};
   if (!address().empty()) {
-    if (runner_->key_.empty() && !settings.TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
-      return FailedPrecondition(
-          "the archive is encrypted: all members need the same --archive-key-file");
-    }
     KEEL_ASSIGN_OR_RETURN(place_, open(address()));
     store_ = backup::FolderOfCluster(*place_, node->cluster_id());
   }
@@ -165,7 +183,7 @@ Status ArchiveRunner::Instance::Open() {
       .disk = runner_->disk_,
       .node = node,
       .folder = store_,
-      .key = runner_->key_,
+      .keys = keys_,
       .interval_ms = settings.NumberOr(kv::Setting::kArchiveRehearsalInterval, 0),
       .can_read = [this] { return !is_unwritable_ && (has_seen_base_ || TryAccess().ok()); },
       .must_stop = must_stop,
@@ -200,8 +218,9 @@ void ArchiveRunner::Instance::CheckAccess(uint64_t pause_us) {
 Status ArchiveRunner::Instance::TryAccess() {
   const backup::Catalogue catalogue = RecordedArchive(*runner_->node_->view()).catalogue;
   const bool is_own = catalogue.cluster_id == runner_->node_->cluster_id();
-  if (is_own) {
-    KEEL_RETURN_IF_ERROR(backup::CheckKey(catalogue, runner_->key_)
+  // The members of a cluster with its own CA get their keys from each other.
+  if (is_own && !runner_->config_.has_own_ca()) {
+    KEEL_RETURN_IF_ERROR(backup::CheckKey(catalogue, keys_)
                              .WithContext("all members need the same --archive-key-file"));
   }
   KEEL_RETURN_IF_ERROR(store_->Prepare());
@@ -223,16 +242,16 @@ Status ArchiveRunner::Instance::TryAccess() {
   return {};
 }
 
-ArchiveRunner::ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock)
-    : config_(config), disk_(disk), clock_(clock) {}
+ArchiveRunner::ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock,
+                             const BackupKeys* backup_keys)
+    : config_(config), disk_(disk), clock_(clock), backup_keys_(backup_keys) {}
 
 ArchiveRunner::~ArchiveRunner() { Stop(); }
 
 Status ArchiveRunner::LoadKey() {
-  if (config_.archive_key_file.empty()) return {};
-  const Result<std::string> read = ReadKeyFile(disk_, config_.archive_key_file);
+  const Result<backup::Keys> read = backup::Keys::ReadKeyFile(disk_, config_.archive_key_file);
   if (!read.ok()) return read.status().WithContext("--archive-key-file");
-  key_ = *read;
+  key_file_ = *read;
   return {};
 }
 
@@ -248,8 +267,9 @@ Status ArchiveRunner::RebuildStore(const node::StoreRebuild& member,
     return must_stop() ? Cancelled("the member is stopping") : Status();
   };
   const Status loaded = LoadKey();
+  const backup::Keys keys = config_.has_own_ca() ? backup_keys_->held() : key_file_;
   const Result<kv::StoreState> built =
-      loaded.ok() ? restore::RebuildStore(member, {open, key_, on_progress}) : loaded;
+      loaded.ok() ? restore::RebuildStore(member, {open, keys, on_progress}) : loaded;
   if (built.ok()) {
     KEEL_LOG(kWarning, "store_rebuilt")
         .Number("index", built->applied)
@@ -281,6 +301,8 @@ void ArchiveRunner::FollowSettings() {
   if (instance_ != nullptr && !instance_->IsOutdated()) return;
   lock.Unlock();
   Retire();
+  if (config_.has_own_ca() && backup_keys_->LacksCurrent() && ++key_waits_ < kKeyWaitsMax) return;
+  key_waits_ = 0;
   auto next = std::make_unique<Instance>(this);
   lock.Lock();
   instance_ = std::move(next);
@@ -396,13 +418,15 @@ std::string ArchiveRunner::List() const {
   const backup::Catalogue& catalogue = recorded.catalogue;
   api::ListArchiveResponse response;
   response.set_directory(view->settings().TextOr(kv::Setting::kArchive, config_.archive));
-  response.set_is_encrypted(!key_.empty());
+  response.set_is_encrypted(key_file_.encrypts() ||
+                            !view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty());
   for (const backup::Base& base : catalogue.bases) {
     if (recorded.rehearsals.IsUnreadable(base)) continue;
     api::ListArchiveResponse::Base* const added = response.add_bases();
     added->set_revision(base.at.revision.value());
     added->set_time_ms(base.at.time_ms);
     added->set_size_bytes(base.size_bytes);
+    added->set_key_id(base.key_id);
   }
   response.set_segments(catalogue.CountSegments());
   response.set_gaps(catalogue.Gaps().size() +

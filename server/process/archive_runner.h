@@ -20,13 +20,16 @@
 #include "server/backup/rehearsal/rehearsal.h"
 #include "server/config/config.h"
 #include "server/node/node.h"
+#include "server/process/backup_keys.h"
 #include "server/process/threads/role_threads.h"
 
 namespace keel::server {
 
 class ArchiveRunner {
  public:
-  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock);
+  // Only a cluster with its own CA needs `backup_keys`.
+  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock,
+                const BackupKeys* backup_keys = nullptr);
   ~ArchiveRunner();
   ArchiveRunner(const ArchiveRunner&) = delete;
   ArchiveRunner& operator=(const ArchiveRunner&) = delete;
@@ -43,7 +46,7 @@ class ArchiveRunner {
   void Stop();
 
   // The content of --archive-key-file.
-  [[nodiscard]] const std::string& key() const { return key_; }
+  [[nodiscard]] const backup::Keys& key_file() const { return key_file_; }
   [[nodiscard]] bool is_enabled() const;
   [[nodiscard]] bool is_unwritable() const;
   // Returns whether this leader archives now, and knows of no gap or damage after the newest base.
@@ -65,15 +68,17 @@ class ArchiveRunner {
   const Config& config_;
   FileSystem* const disk_;
   const Clock* const clock_;
+  const BackupKeys* const backup_keys_;
   node::Node* node_ = nullptr;
   std::function<bool()> is_replaced_;  // see NodeArchiveSource
-  std::string key_;
+  backup::Keys key_file_;
   bool has_flush_failed_ = false;
   mutable Mutex mutex_;
   std::unique_ptr<Instance> instance_ KEEL_GUARDED_BY(mutex_);  // null while it is replaced
   std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
   bool is_degraded_ = false;                    // likewise
   uint64_t followed_ms_ = 0;                    // likewise: when this member last did not lead
+  int key_waits_ = 0;                           // likewise
   std::unique_ptr<RoleThread> control_;
 };
 

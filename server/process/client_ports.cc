@@ -49,7 +49,10 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
           .cluster_token = config.token,
           .own_ca = config.has_own_ca() ? environment.tls : nullptr,
           .key_hash = config.peer_rules.own.hash,
-          .vouchers = config.peer_rules.own.vouchers};
+          .vouchers = config.peer_rules.own.vouchers,
+          .backup_keys = {.add = std::bind_front(&BackupKeys::Add, environment.backup_keys),
+                          .lacks_current =
+                              std::bind_front(&BackupKeys::LacksCurrent, environment.backup_keys)}};
 }
 
 }  // namespace

@@ -25,6 +25,7 @@
 #include "server/metrics/connection_failures.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node.h"
+#include "server/process/backup_keys.h"
 #include "server/process/client_port.h"
 #include "server/process/threads/role_threads.h"
 
@@ -41,6 +42,7 @@ class ClientPorts {
     RoleThreads* threads = nullptr;
     node::Node* node = nullptr;
     ArchiveProbe* archive_probe = nullptr;
+    BackupKeys* backup_keys = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
     AuditFile* audit = nullptr;              // null without --audit-log-path

@@ -15,6 +15,7 @@
 #include "server/config/flag_reconciler.h"
 #include "server/metrics/call_metrics.h"
 #include "server/process/archive_metrics.h"
+#include "server/process/backup_keys.h"
 #include "server/process/memory_accounts.h"
 
 namespace keel::server {
@@ -27,9 +28,8 @@ using PageKind = metrics::Page::Kind;
 void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::Page* page) {
   namespace fs = std::filesystem;
   std::error_code ignored;
-  const fs::path folder = fs::path(config.client_tls.trusted_ca_file).parent_path().parent_path();
   page->Add({"keel_recovery_key_on_host", "1 if recovery.key is still beside --ca-dir."},
-            config.has_own_ca() && fs::exists(folder / "recovery.key", ignored) ? 1 : 0);
+            fs::exists(RecoveryKeyPathOf(config), ignored) ? 1 : 0);
   const std::string archive(settings.TextOr(kv::Setting::kArchive, ""));
   const auto resolve = [&](const std::string& path) {
     return (fs::weakly_canonical(path, ignored) / "").string();

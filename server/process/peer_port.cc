@@ -175,7 +175,10 @@ bool PeerPort::is_replaced() const {
 // A former member may learn that it was removed, but nothing about the data.
 std::string PeerPort::DescribeSelf(bool to_member) const {
   if (std::optional<node::MemberDescription> description = description_) {
-    if (to_member) description->report = encode_report_();
+    if (to_member) {
+      description->report = encode_report_();
+      description->backup_keys = environment_.encode_backup_keys();
+    }
     return node::EncodeMemberDescription(*description);
   }
   if (bootstrap_ != nullptr) return node::EncodeMemberDescription(bootstrap_->DescribeSelf());

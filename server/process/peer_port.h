@@ -36,6 +36,7 @@ class PeerPort {
     const Clock* clock = nullptr;
     net::EventLoop* core = nullptr;
     Inbox* inbox = nullptr;  // gets a failure when this member is removed
+    std::function<std::string()> encode_backup_keys = nullptr;  // called after Join()
   };
   PeerPort(const Config& config, const Environment& environment)
       : config_(config), environment_(environment) {}

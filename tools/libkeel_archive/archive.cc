@@ -20,6 +20,7 @@
 #include "server/backup/restore/archive_follower.h"
 #include "server/backup/restore/target.h"
 #include "server/backup/s3/address.h"
+#include "tools/libkeel_archive/archive_with_keys.h"
 
 namespace keel {
 namespace {
@@ -50,8 +51,8 @@ HistoryEntry ToHistoryEntry(kv::PastChange past) {
 
 class ArchiveHistory final : public Archive {
  public:
-  ArchiveHistory(const Client* client, ArchiveOptions options, std::string key)
-      : client_(client), options_(std::move(options)), key_(std::move(key)) {}
+  ArchiveHistory(const Client* client, ArchiveOptions options, backup::Keys keys)
+      : client_(client), options_(std::move(options)), keys_(std::move(keys)) {}
 
   [[nodiscard]] Result<Revision> FindRevision(uint64_t time_ms) override;
   [[nodiscard]] Result<std::vector<KeyValue>> Read(const KeyRange& range, Revision at) override;
@@ -73,7 +74,7 @@ class ArchiveHistory final : public Archive {
 
   const Client* const client_;
   const ArchiveOptions options_;
-  const std::string key_;
+  const backup::Keys keys_;
   PosixFileSystem files_;
   net::SystemClock clock_;
   std::optional<restore::ArchiveFollower> follower_;
@@ -85,7 +86,7 @@ Status ArchiveHistory::Open() {
   const uint64_t cluster_id = reply.header.cluster_id;
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(options_.directory,
                                                             {.files = &files_, .clock = &clock_}));
-  KEEL_ASSIGN_OR_RETURN(const auto heads, backup::ListHeads(place.get(), key_));
+  KEEL_ASSIGN_OR_RETURN(const auto heads, backup::ListHeads(place.get(), keys_));
   if (heads.size() == 1 && heads.front().catalogue().cluster_id != cluster_id) {
     return InvalidArgument(heads.front().folder->address() + " is the archive of the cluster " +
                            HexNumber(heads.front().catalogue().cluster_id) + ", not of " +
@@ -93,12 +94,12 @@ Status ArchiveHistory::Open() {
   }
   KEEL_ASSIGN_OR_RETURN(const backup::Head head,
                         backup::ChooseHead(heads, *place, {.cluster = HexNumber(cluster_id)}));
-  KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, key_));
+  KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, keys_));
   if (archive.catalogue().bases.empty()) return NotFound("the archive contains no base yet");
   follower_.emplace(
       restore::RestoreOptions{.files = &files_,
                               .clock = &clock_,
-                              .key = key_,
+                              .keys = keys_,
                               .data_dir = options_.work_directory + "/keel-archive-store",
                               .on_progress = [this](const auto&) { return ReportProgress(); }},
       std::move(archive));
@@ -211,16 +212,18 @@ Result<Origin> ArchiveHistory::VisitChanges(const HistoryRequest& request, const
 }  // namespace
 
 Result<std::unique_ptr<Archive>> OpenArchive(const Client& client, ArchiveOptions options) {
+  PosixFileSystem files;
+  KEEL_ASSIGN_OR_RETURN(backup::Keys keys, backup::Keys::ReadKeyFile(&files, options.key_file));
+  return OpenArchive(client, std::move(options), std::move(keys));
+}
+
+Result<std::unique_ptr<Archive>> OpenArchive(const Client& client, ArchiveOptions options,
+                                             backup::Keys keys) {
   if (options.directory.empty() || options.work_directory.empty()) {
     return InvalidArgument("ArchiveOptions needs a directory and a work_directory");
   }
-  std::string key;
-  if (!options.key_file.empty()) {
-    PosixFileSystem files;
-    KEEL_ASSIGN_OR_RETURN(key, ReadKeyFile(&files, options.key_file));
-  }
   return std::unique_ptr<Archive>(
-      std::make_unique<ArchiveHistory>(&client, std::move(options), std::move(key)));
+      std::make_unique<ArchiveHistory>(&client, std::move(options), std::move(keys)));
 }
 
 }  // namespace keel

@@ -20,6 +20,7 @@
 #include "server/api/limits/memory_shares.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/auth/jwt.h"
+#include "server/backup/keys.h"
 
 namespace keel::server_api {
 
@@ -47,7 +48,8 @@ struct ServiceOptions {
   bool has_archive_key = false;
   bool has_encryption_key = false;
   // See server::ArchiveProbe::Run.
-  std::function<void(const std::string& address, OnceCallback<Result<std::vector<std::string>>>)>
+  std::function<void(const std::string& address, bool encrypts,
+                     OnceCallback<Result<std::vector<std::string>>>)>
       try_archive;
   AdmissionOptions admission;
   std::vector<RateLimit> rate_limits;
@@ -63,6 +65,10 @@ struct ServiceOptions {
   net::tls::ContextSource* own_ca = nullptr;
   std::string key_hash = {};
   std::string vouchers = {};
+  struct BackupKeys {  // see server::BackupKeys
+    std::function<void(backup::Key, OnceCallback<Status>)> add;
+    std::function<bool()> lacks_current;
+  } backup_keys;
 };
 
 // Counts of the work that does not go through the log, for metrics. The client thread updates them,

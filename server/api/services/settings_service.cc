@@ -4,7 +4,9 @@
 #include <vector>
 
 #include "api/keel/admin.pb.h"
+#include "api/keel/setup.pb.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "kv/index/settings.h"
 #include "server/api/services/add_services.h"
 #include "server/api/services/methods.h"
@@ -90,12 +92,43 @@ void ListSettings(const PartsPtr& parts, const api::ListSettingsRequest& /*messa
   });
 }
 
+// Returns whether the archive will be encrypted. A lost recovery key would lose every backup, so
+// the operator must show that it is at hand. A move to another address changes nothing about that.
+Result<bool> ChooseEncryption(const ApiContext& context, const api::SetSettingRequest& message) {
+  const bool has_proof = !message.recovery_proof().empty();
+  if (has_proof && message.is_plain())
+    return InvalidArgument("give either --recovery-key or --plain");
+  if (context.options().own_ca == nullptr) {
+    if (!has_proof && !(message.is_plain() && context.options().has_archive_key))
+      return context.options().has_archive_key;
+    return FailedPrecondition(
+        "this cluster was not made by `keelctl cluster init`, so only the members' "
+        "--archive-key-file decides about encryption");
+  }
+  if (message.is_plain()) return false;
+  const ViewPtr view = context.view();
+  if (has_proof) {
+    api::SealedCa sealed;
+    (void)sealed.ParseFromString(view->auth().setup().sealed_ca);
+    if (Sha256Of(message.recovery_proof()) == sealed.proof_hash()) return true;
+    return FailedPrecondition("this is not the cluster's recovery key: give the right one");
+  }
+  if (!view->settings().TextOr(kv::Setting::kArchive, "").empty())
+    return !view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty();
+  return FailedPrecondition(
+      "the backups will be encrypted, and after a disaster only the recovery key opens them: move "
+      "recovery.key from the first host to a safe place, and show it with --recovery-key FILE. "
+      "If it is lost, run `keelctl cluster new-recovery-key FILE`. For backups that are not "
+      "encrypted, add --plain");
+}
+
 void ChangeSetting(const PartsPtr& parts, const kv::SettingChange& change, const kv::Origin& origin,
-                   const Reply& reply, const std::vector<std::string>& unreached = {}) {
+                   const Reply& reply, bool encrypts = false,
+                   const std::vector<std::string>& unreached = {}) {
   kv::SettingsOp op{{change}};
   if (change.id == kv::Setting::kArchive) {
-    op.changes.push_back({kv::Setting::kArchiveEncrypted, kv::SettingAction::kSet,
-                          parts->context->options().has_archive_key ? "yes" : ""});
+    op.changes.push_back(
+        {kv::Setting::kArchiveEncrypted, kv::SettingAction::kSet, encrypts ? "yes" : ""});
   }
   parts->proposer.Propose({.command = {origin, std::move(op)}, .essential = true, .reply = reply},
                           [reply, unreached](const Result<node::Applied>& applied) {
@@ -113,15 +146,19 @@ void SetSetting(const PartsPtr& parts, const api::SetSettingRequest& message, co
     return reply.Fail(std::move(bad));
   }
   if (change.id != kv::Setting::kArchive) return ChangeSetting(parts, change, caller.origin, reply);
+  const Result<bool> encrypts = ChooseEncryption(*parts->context, message);
+  if (!encrypts.ok()) return reply.Fail(encrypts.status());
   using Unreached = Result<std::vector<std::string>>;
-  const auto finish = [parts, change, origin = caller.origin, reply](const Unreached& unreached) {
+  const auto finish = [parts, change, origin = caller.origin, reply,
+                       encrypts = *encrypts](const Unreached& unreached) {
     if (!unreached.ok()) return reply.Fail(unreached.status());
     if (!reply.IsWanted()) return reply.Fail(Cancelled("the client left during the probe"));
-    ChangeSetting(parts, change, origin, reply, *unreached);
+    ChangeSetting(parts, change, origin, reply, encrypts, *unreached);
   };
-  parts->context->options().try_archive(change.text, [parts, finish](const Unreached& unreached) {
-    parts->context->client_thread().Post([finish, unreached] { finish(unreached); });
-  });
+  parts->context->options().try_archive(
+      change.text, *encrypts, [parts, finish](const Unreached& unreached) {
+        parts->context->client_thread().Post([finish, unreached] { finish(unreached); });
+      });
 }
 
 // Keel's own settings keep a value, or else the flag of any member would become the next one.
@@ -132,7 +169,7 @@ void ResetSetting(const PartsPtr& parts, const api::ResetSettingRequest& message
   const auto action =
       (*info)->rule == kv::FlagRule::kEtcd ? kv::SettingAction::kErase : kv::SettingAction::kSet;
   ChangeSetting(parts, {(*info)->id, action, DefaultTextOf(**info, reply.context())}, caller.origin,
-                reply);
+                reply, parts->context->options().has_archive_key);
 }
 
 }  // namespace

@@ -23,6 +23,8 @@ constexpr uint64_t kJoinTokenMsMax = uint64_t{366} * 86'400'000;
 constexpr size_t kJoinSecretBytes = 16;
 constexpr size_t kJoinTokenIdBytes = 4;
 constexpr uint32_t kJoinsPerTokenMax = 100;
+// Older keys no longer reach new members, but the recovery key still derives them.
+constexpr int kBackupKeyNamesMax = 256;
 
 // A stored token begins with the time at which it expires, so that the oldest one is dropped first.
 struct StoredToken {
@@ -76,6 +78,12 @@ std::string HashJoinSecret(const PartsPtr& parts, const std::string& secret) {
          Hmac(CurrentCa(parts).certificate(), secret);
 }
 
+api::SealedCa StoredSealedCa(const PartsPtr& parts) {
+  api::SealedCa sealed;
+  (void)sealed.ParseFromString(parts->context->view()->auth().setup().sealed_ca);
+  return sealed;
+}
+
 bool HasCurrentCa(const PartsPtr& parts, const api::SealedCa& sealed) {
   return sealed.fingerprint() == Sha256Of(CurrentCa(parts).SerializeAsString());
 }
@@ -120,9 +128,15 @@ void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Ca
   api::GetCaResponse response;
   const api::Ca ca = CurrentCa(parts);
   response.set_ca(ca.certificate());
-  api::SealedCa sealed;
-  (void)sealed.ParseFromString(parts->context->view()->auth().setup().sealed_ca);
-  if (!caller.origin.user.empty()) response.set_sealed_ca(sealed.SerializeAsString());
+  const api::SealedCa sealed = StoredSealedCa(parts);
+  if (!caller.origin.user.empty()) {
+    const ViewPtr view = parts->context->view();
+    response.set_sealed_ca(sealed.SerializeAsString());
+    response.set_has_plain_archive(
+        !view->settings().TextOr(kv::Setting::kArchive, "").empty() &&
+        view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty());
+  }
+  response.set_lacks_backup_key(parts->context->options().backup_keys.lacks_current());
   const auto membership = parts->context->node().status().membership;
   response.mutable_replaced()->Assign(membership->replaced().begin(), membership->replaced().end());
   response.set_is_sealed(ca.key().empty() || HasCurrentCa(parts, sealed));
@@ -226,14 +240,11 @@ Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
     return FailedPrecondition("the cluster trusts several CAs: finish their replacement first");
   const ServiceOptions& options = parts->context->options();
   std::string missing;
-  if (options.has_archive_key && !message.has_archive_key_flag())
-    missing += " --archive-key-file=FILE";
   if (options.has_encryption_key && !message.has_encryption_key_flag())
     missing += " --encryption-key-file=FILE";
   if (missing.empty()) return {};
-  return FailedPrecondition(
-      "the cluster encrypts its data or its backups, and this member would not: add `--" + missing +
-      "`");
+  return FailedPrecondition("the cluster encrypts its data, and this member would not: add `--" +
+                            missing + "`");
 }
 
 void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const Caller& /*caller*/,
@@ -324,15 +335,37 @@ void RevokeJoinToken(const PartsPtr& parts, const api::RevokeTokenRequest& messa
   reply.Fail(NotFound("there is no such join token: `keelctl token list` shows their ids"));
 }
 
+// The key is on this member's disk before the log names it, so that the others can always fetch it.
 void SaveCa(const PartsPtr& parts, const api::SaveCaRequest& message, const Caller& caller,
             const Reply& reply) {
-  if (!HasCurrentCa(parts, message.sealed())) {
+  const backup::Key key{message.backup_key_id(), message.backup_key()};
+  if (key.id == 0 || key.bytes.size() != kKeyBytes)
+    return reply.Fail(InvalidArgument("a sealed CA needs a key for the backups"));
+  const api::SealedCa stored = StoredSealedCa(parts);
+  if (std::ranges::count(stored.backup_keys(), key.id, &api::SealedCa::KeyName::id) > 0)
+    return SendWithHeader(reply, api::SaveCaResponse());
+  api::SealedCa sealed = message.sealed();
+  if (sealed.serial() != stored.serial())
+    return reply.Fail(Aborted("the keys have changed meanwhile: repeat the command"));
+  if (!HasCurrentCa(parts, sealed) &&
+      (stored.fingerprint().empty() || sealed.fingerprint() != stored.fingerprint())) {
     return reply.Fail(
         FailedPrecondition("this is not the CA that the member uses: `keelctl doctor` says "
                            "whether it can read that"));
   }
-  ProposeSetup(parts, {.sealed_ca = message.sealed().SerializeAsString()}, caller, reply,
-               api::SaveCaResponse());
+  sealed.set_serial(stored.serial() + 1);
+  auto& names = *sealed.mutable_backup_keys() = stored.backup_keys();
+  if (names.size() >= kBackupKeyNamesMax) names.erase(names.begin());
+  api::SealedCa::KeyName* const name = names.Add();
+  name->set_id(key.id);
+  name->set_check(key.name().check);
+  const auto propose = [parts, op = kv::SetupOp{.sealed_ca = sealed.SerializeAsString()}, caller,
+                        reply](const Status& kept) {
+    kept.ok() ? ProposeSetup(parts, op, caller, reply, api::SaveCaResponse()) : reply.Fail(kept);
+  };
+  parts->context->options().backup_keys.add(key, [parts, propose](const Status& kept) {
+    parts->context->client_thread().Post([propose, kept] { propose(kept); });
+  });
 }
 
 template <class Request>

@@ -15,8 +15,8 @@ constexpr uint64_t kFetchedBytesMax = uint64_t{32} << 20;
 Result<Segment> CheckSegment(const Archive& archive, const ObjectId& object,
                              const Result<std::string>& bytes) {
   KEEL_RETURN_IF_ERROR(bytes.status());
-  KEEL_ASSIGN_OR_RETURN(Segment segment,
-                        OpenSegment({.name = object.Path(), .bytes = *bytes, .key = archive.key}));
+  KEEL_ASSIGN_OR_RETURN(
+      Segment segment, OpenSegment({.name = object.Path(), .bytes = *bytes, .keys = archive.keys}));
   if (segment.header.cluster_id == archive.catalogue().cluster_id) return segment;
   return DataLoss(object.Path() + ": it belongs to another cluster");
 }
@@ -56,7 +56,7 @@ Status ReportMissing(const ObjectId& object) {
 
 ArchiveReader::ArchiveReader(const Archive& archive, std::span<const Run> runs)
     : source_{.folder = archive.folder,
-              .key = archive.key,
+              .keys = archive.keys,
               .manifest = {.catalogue = {.cluster_id = archive.catalogue().cluster_id}}},
       runs_(runs.begin(), runs.end()) {
   if (!runs.empty()) at_ = runs.front().begin;

@@ -24,7 +24,7 @@ Result<bool> BaseWriter::Step() {
         std::move(file), SnapshotWriter::Options{.cluster_id = options_.cluster_id,
                                                  .member_id = options_.member_id,
                                                  .saved_ms = base.written_ms,
-                                                 .key = options_.key});
+                                                 .keys = options_.keys});
   }
   KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader_.Next());
   if (!chunk.empty()) {

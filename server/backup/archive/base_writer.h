@@ -11,6 +11,7 @@
 #include "kv/read/read_view.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "server/backup/archive/catalogue.h"
+#include "server/backup/keys.h"
 #include "server/backup/snapshot_writer.h"
 
 namespace keel::backup {
@@ -23,7 +24,7 @@ class BaseWriter {
     Base base;  // without its position and its sizes
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
-    std::string key;  // from a key file; empty: not encrypted
+    Keys keys;
   };
   explicit BaseWriter(Options options);
 

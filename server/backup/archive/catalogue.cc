@@ -4,7 +4,6 @@
 #include <charconv>
 #include <numeric>
 
-#include "base/crypto/crypt.h"
 #include "base/numbers.h"
 #include "base/text.h"
 #include "kv/command/codec.h"
@@ -19,7 +18,8 @@ static void Visit(auto& a, Is<ArchivePosition> auto& v) {
 }
 static void Visit(auto& a, Is<Base> auto& v) {
   VisitAll(a, v.timeline, v.number, v.at.index, v.at.term, v.at.revision, v.at.time_ms,
-           v.at.state_hash, v.written_ms, v.uptime_ms, v.size_bytes, v.raw_bytes, v.is_lost);
+           v.at.state_hash, v.written_ms, v.uptime_ms, v.size_bytes, v.raw_bytes, v.is_lost,
+           v.key_id);
 }
 static void Visit(auto& a, Is<Run> auto& v) {
   VisitAll(a, v.timeline, v.first, v.segments, v.pieces);
@@ -58,8 +58,8 @@ void KeepNewestAncestors(auto* list) {
 }
 
 void VisitBody(auto& a, auto& v) {
-  VisitAll(a, v.cluster_id, v.family_id, v.address, v.key_id, v.first_serial, v.bases_ended,
-           v.start, v.is_cut_off);
+  VisitAll(a, v.cluster_id, v.family_id, v.address, v.key.id, v.key.check, v.first_serial,
+           v.bases_ended, v.start, v.is_cut_off);
   a.Many(v.ancestors);
   a.Many(v.replaced);
   a.Many(v.former_addresses);
@@ -256,20 +256,14 @@ bool Includes(std::span<const Timeline> timelines, const Timeline& record) {
   });
 }
 
-uint64_t KeyIdOf(const std::string& key) {
-  return key.empty() ? 0 : DecodeFixed64(Hmac(key, "key of an archive").data()) | 1;
+Status CheckKey(const Catalogue& catalogue, const Keys& keys) {
+  if (catalogue.key.IsNone())
+    return keys.plain() == Keys::Plain::kAccepted ? Status() : Keys::RefusePlain("the archive");
+  return keys.Has(catalogue.key) ? Status() : keys.RefuseEncrypted("the archive", catalogue.key.id);
 }
 
-Status CheckKey(const Catalogue& catalogue, const std::string& key) {
-  if (catalogue.key_id == KeyIdOf(key)) return {};
-  const std::string flags = " (keelctl: --key-file; keeld: --archive-key-file)";
-  if (key.empty()) return FailedPrecondition("the archive is encrypted: give its key" + flags);
-  return FailedPrecondition(
-      catalogue.key_id != 0
-          ? "the archive is encrypted with another key: give that one" + flags
-          : "the archive is not encrypted, although a key was given: leave the key out only if "
-            "you know that the cluster had none" +
-                flags);
+Status CheckMayContinue(const Catalogue& catalogue, const Keys& keys) {
+  return catalogue.key.id != 0 && keys.current().id != 0 ? Status() : CheckKey(catalogue, keys);
 }
 
 kv::ArchiveRecord EncodeCatalogue(const Catalogue& catalogue) {

@@ -18,6 +18,7 @@
 #include "kv/command/command.h"
 #include "kv/index/state.h"
 #include "server/backup/archive/segment_format.h"
+#include "server/backup/keys.h"
 
 namespace keel::backup {
 
@@ -65,6 +66,7 @@ struct Base {
   uint64_t size_bytes = 0;
   uint64_t raw_bytes = 0;  // before compression
   bool is_lost = false;    // the last check did not find it
+  uint64_t key_id = 0;
 
   [[nodiscard]] ObjectId id() const { return {timeline, ObjectId::Kind::kBase, number}; }
 };
@@ -140,7 +142,7 @@ struct Catalogue {
   // has written none since is replaced by this one.
   std::vector<Timeline> replaced;
   std::string address;  // empty: the cluster has no archive
-  uint64_t key_id = 0;  // see KeyIdOf()
+  KeyName key = {};     // of the current timeline; earlier ones may have used other derived keys
   std::vector<FormerAddress> former_addresses;
 
   // ---- what it holds ----
@@ -188,10 +190,10 @@ struct Catalogue {
 
 // Returns whether the timelines include the record with this serial number.
 [[nodiscard]] bool Includes(std::span<const Timeline> timelines, const Timeline& record);
-// Returns a number that tells keys apart, and reveals nothing about them; 0 for no key.
-[[nodiscard]] uint64_t KeyIdOf(const std::string& key);
-// Returns FAILED_PRECONDITION unless the archive was written with this key.
-[[nodiscard]] Status CheckKey(const Catalogue& catalogue, const std::string& key);
+// Returns FAILED_PRECONDITION unless these keys may read the archive.
+[[nodiscard]] Status CheckKey(const Catalogue& catalogue, const Keys& keys);
+// The same for a leader that continues the archive. One derived key may follow another.
+[[nodiscard]] Status CheckMayContinue(const Catalogue& catalogue, const Keys& keys);
 
 [[nodiscard]] kv::ArchiveRecord EncodeCatalogue(const Catalogue& catalogue);
 // An empty record gives an empty catalogue.

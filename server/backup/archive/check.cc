@@ -36,7 +36,7 @@ class ArchiveCheck {
 
   Result<CheckFindings> Run() {
     KEEL_ASSIGN_OR_RETURN(const Histories histories,
-                          ReadHistories(folder_, request_.key, &request_.newest));
+                          ReadHistories(folder_, request_.keys, &request_.newest));
     for (const Manifest& head : histories.heads) {
       if (head.catalogue.timeline() == catalogue_.timeline()) continue;
       if (Includes(head.catalogue.timelines, request_.committed))
@@ -61,12 +61,12 @@ class ArchiveCheck {
 
  private:
   bool HasRivals() const {
-    const auto heads = ListHeads(request_.place, request_.key);
+    const auto heads = ListHeads(request_.place, request_.keys);
     if (!heads.ok()) {
       // A restore stops at the folder of another cluster that it cannot read.
       const Code code = heads.status().code();
       return (code == Code::kDataLoss || code == Code::kFailedPrecondition) &&
-             ListHeads(folder_, request_.key).ok();
+             ListHeads(folder_, request_.keys).ok();
     }
     return std::ranges::any_of(CurrentHeads(*heads), [this](const Head& head) {
       return head.catalogue().cluster_id != catalogue_.cluster_id &&
@@ -178,7 +178,7 @@ Result<CheckFindings> CheckArchive(const CheckRequest& request) {
 }
 
 Result<std::vector<ObjectId>> FindLostObjects(ObjectStore* folder, const Manifest& manifest) {
-  const CheckRequest request{.key = "", .newest = manifest};
+  const CheckRequest request{.keys = {}, .newest = manifest};
   return ArchiveCheck(request, folder).FindAllLost();
 }
 

@@ -11,13 +11,14 @@
 #include <vector>
 
 #include "server/backup/archive/manifest.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::backup {
 
 struct CheckRequest {
   ObjectStore* place = nullptr;  // at the address of the archive
-  std::string key;
+  Keys keys;
   Manifest newest;  // that the leader has written
   // The newest record that the leader knows to be committed. A history that includes it is no fork,
   // but that of a successor: a leader may not know yet that it is deposed.

@@ -127,7 +127,7 @@ Status CheckHasNotLeft(const Head& head, Archive* archive) {
   const Timeline& end = head.catalogue().timelines.back();
   for (const ManifestId& id : head.histories->manifests) {
     if (!id.has_left || id.record.last_serial <= end.last_serial) continue;
-    const Result<Manifest> note = ReadManifest(head.folder.get(), id, archive->key);
+    const Result<Manifest> note = ReadManifest(head.folder.get(), id, archive->keys);
     if (!note.ok() && note.status().code() != Code::kDataLoss) return note.status();
     // A copy of the cluster's disks may have left, and not this history.
     if (note.ok() && !Includes(note->catalogue.timelines, end)) continue;
@@ -173,7 +173,7 @@ std::unique_ptr<ObjectStore> FolderOfCluster(const ObjectStore& place, uint64_t 
   return place.Folder(HexNumber(cluster_id));
 }
 
-Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
+Result<std::vector<Head>> ListHeads(ObjectStore* place, const Keys& keys,
                                     const std::string& cluster) {
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListClusters(place));
   std::vector<Head> heads;
@@ -181,7 +181,7 @@ Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
   for (const std::string& name : names) {
     if (!name.empty() && !cluster.empty() && name != cluster) continue;
     const std::shared_ptr<ObjectStore> folder = place->Folder(name);
-    KEEL_ASSIGN_OR_RETURN(Histories read, ReadHistories(folder.get(), key));
+    KEEL_ASSIGN_OR_RETURN(Histories read, ReadHistories(folder.get(), keys));
     if (read.heads.empty() && !(read.unreadable.empty() && read.folders.empty())) {
       broken.emplace_back(name, std::move(read));
       continue;
@@ -248,9 +248,10 @@ Result<Head> ChooseHead(const std::vector<Head>& heads, const ObjectStore& place
   return chosen.front();
 }
 
-Result<Archive> OpenHead(const Head& head, const std::string& key) {
-  KEEL_RETURN_IF_ERROR(CheckKey(head.catalogue(), key).WithContext(head.folder->address()));
-  Archive archive{.folder = head.folder, .key = key, .manifest = *head.manifest};
+Result<Archive> OpenHead(const Head& head, const Keys& keys) {
+  Result<Keys> unlocked = UnlockArchive(*head.manifest, keys);
+  if (!unlocked.ok()) return unlocked.status().WithContext(head.folder->address());
+  Archive archive{.folder = head.folder, .keys = *std::move(unlocked), .manifest = *head.manifest};
   KEEL_RETURN_IF_ERROR(AppendLaterSegments(&archive));
   NoteMissingManifests(head, &archive);
   KEEL_RETURN_IF_ERROR(CheckHasNotLeft(head, &archive));
@@ -258,9 +259,9 @@ Result<Archive> OpenHead(const Head& head, const std::string& key) {
 }
 
 Result<Archive> OpenArchive(ObjectStore* place, const ArchiveChoice& choice) {
-  KEEL_ASSIGN_OR_RETURN(const auto heads, ListHeads(place, choice.key, choice.cluster));
+  KEEL_ASSIGN_OR_RETURN(const auto heads, ListHeads(place, choice.keys, choice.cluster));
   KEEL_ASSIGN_OR_RETURN(const Head head, ChooseHead(heads, *place, choice));
-  return OpenHead(head, choice.key);
+  return OpenHead(head, choice.keys);
 }
 
 Result<std::vector<std::string>> DropFork(const Head& head) {

@@ -13,6 +13,7 @@
 
 #include "base/result.h"
 #include "server/backup/archive/manifest.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::backup {
@@ -20,7 +21,7 @@ namespace keel::backup {
 // One history of one cluster, ready to be read.
 struct Archive {
   std::shared_ptr<ObjectStore> folder;  // the cluster's
-  std::string key;
+  Keys keys;
   // The newest manifest. Its last run includes the segments that were stored after it.
   Manifest manifest;
   std::vector<ObjectId> after_manifest = {};
@@ -48,7 +49,7 @@ struct Head {
 };
 // Returns the heads of all clusters at the address, or of the one whose folder it is, the oldest
 // first. If `cluster` is not empty, it reads only the folder with that name.
-[[nodiscard]] Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
+[[nodiscard]] Result<std::vector<Head>> ListHeads(ObjectStore* place, const Keys& keys,
                                                   const std::string& cluster = "");
 // Returns the heads that have a base, and that no restored cluster with a base has replaced.
 [[nodiscard]] std::vector<Head> CurrentHeads(const std::vector<Head>& heads);
@@ -58,7 +59,7 @@ struct Head {
 Revision ReplaceFamily(const std::vector<Head>& heads, Catalogue* successor);
 
 struct ArchiveChoice {
-  std::string key;
+  Keys keys;
   std::string cluster = {};   // the name of its folder; may be empty, like the next field
   std::string timeline = {};  // the newest one of a fork
 };
@@ -66,7 +67,7 @@ struct ArchiveChoice {
 // FAILED_PRECONDITION for a wrong key.
 [[nodiscard]] Result<Head> ChooseHead(const std::vector<Head>& heads, const ObjectStore& place,
                                       const ArchiveChoice& choice);
-[[nodiscard]] Result<Archive> OpenHead(const Head& head, const std::string& key);
+[[nodiscard]] Result<Archive> OpenHead(const Head& head, const Keys& keys);
 // Does all three steps.
 [[nodiscard]] Result<Archive> OpenArchive(ObjectStore* place, const ArchiveChoice& choice);
 

@@ -18,11 +18,12 @@ namespace keel::backup {
 
 namespace {
 
-constexpr uint32_t kManifestFormat = 3;
+constexpr uint32_t kManifestFormat = 4;
 constexpr size_t kNameCheckDigits = 8;
 
 // A second call takes the masks off again.
-void MaskHashes(const std::string& key, Catalogue* catalogue) {
+void MaskHashes(const Keys& keys, Catalogue* catalogue) {
+  const std::string key = keys.Find(catalogue->key).bytes;
   if (key.empty()) return;
   const auto mask = [&](const char* what, Index index, uint64_t* hash) {
     const std::string place = what + TimelineName(catalogue->timeline()) + HexNumber(index.value());
@@ -34,6 +35,8 @@ void MaskHashes(const std::string& key, Catalogue* catalogue) {
   }
   mask("state ", catalogue->checkpoint.index, &catalogue->checkpoint.hash);
 }
+
+std::string WrappingKeyOf(const Key& key) { return Hkdf(key.bytes, "keel manifest keys"); }
 
 // An unknown name may be that of a manifest, and have been damaged on its way.
 Result<std::vector<std::string>> ListFolder(ObjectStore* folder) {
@@ -60,8 +63,8 @@ bool IsAbsentOrDamaged(const Status& status) {
 
 class HeadSearch {
  public:
-  HeadSearch(ObjectStore* folder, const std::string& key, const Manifest* own)
-      : folder_(folder), key_(key), own_(own) {}
+  HeadSearch(ObjectStore* folder, const Keys& keys, const Manifest* own)
+      : folder_(folder), keys_(keys), own_(own) {}
 
   // A manifest has a higher serial number than all that it includes, so it is met before them.
   Status Run(Histories* found) {
@@ -90,7 +93,7 @@ class HeadSearch {
   Result<Manifest> Read(const ManifestId& id) const {
     const bool is_own = own_ != nullptr && id.record.id == own_->catalogue.timeline() &&
                         id.record.last_serial == own_->catalogue.serial();
-    return is_own ? *own_ : ReadManifest(folder_, id, key_);
+    return is_own ? *own_ : ReadManifest(folder_, id, keys_);
   }
 
   void Learn(const Catalogue& catalogue) {
@@ -112,7 +115,7 @@ class HeadSearch {
   }
 
   ObjectStore* const folder_;
-  const std::string& key_;
+  const Keys& keys_;
   const Manifest* const own_;
   std::vector<Timeline> known_;
   std::set<uint64_t> passed_;       // the timelines whose newest manifest was met
@@ -137,11 +140,11 @@ Result<SegmentTrailer> ReadLastTrailer(ObjectStore* folder, const Catalogue& cat
 // Returns the older manifest if its timeline has archived entries that the newer one's leader had
 // not applied. A real successor has applied all entries of earlier leaders. So the newer one comes
 // from a copy of the disks, and the cluster died before its next manifest.
-Result<Manifest> ReadIfOutrun(ObjectStore* folder, const std::string& key,
+Result<Manifest> ReadIfOutrun(ObjectStore* folder, const Keys& keys,
                               std::span<const ManifestId, 2> newer_and_older) {
-  KEEL_ASSIGN_OR_RETURN(Manifest older, ReadManifest(folder, newer_and_older[1], key));
+  KEEL_ASSIGN_OR_RETURN(Manifest older, ReadManifest(folder, newer_and_older[1], keys));
   KEEL_ASSIGN_OR_RETURN(const SegmentTrailer end, ReadLastTrailer(folder, older.catalogue));
-  KEEL_ASSIGN_OR_RETURN(const Manifest newer, ReadManifest(folder, newer_and_older[0], key));
+  KEEL_ASSIGN_OR_RETURN(const Manifest newer, ReadManifest(folder, newer_and_older[0], keys));
   if (Includes(newer.catalogue.timelines, newer_and_older[1].record) &&
       (end.last.index > newer.catalogue.checkpoint.index || end.revision > newer.times.revision)) {
     return older;
@@ -149,14 +152,14 @@ Result<Manifest> ReadIfOutrun(ObjectStore* folder, const std::string& key,
   return NotFound("the newer manifest continues the older one");
 }
 
-Status AddOutrunHeads(ObjectStore* folder, const std::string& key, Histories* found) {
+Status AddOutrunHeads(ObjectStore* folder, const Keys& keys, Histories* found) {
   std::vector<ManifestId> ids = found->manifests;
   std::erase_if(ids, [](const ManifestId& id) { return id.has_left; });
   std::set<uint64_t> met;
   for (const Manifest& head : found->heads) met.insert(head.catalogue.timeline());
   for (size_t i = 1; i < ids.size(); ++i) {
     if (!met.insert(ids[i].record.id).second) continue;
-    Result<Manifest> outrun = ReadIfOutrun(folder, key, std::span(ids).subspan(i - 1).first<2>());
+    Result<Manifest> outrun = ReadIfOutrun(folder, keys, std::span(ids).subspan(i - 1).first<2>());
     if (outrun.ok()) {
       found->heads.push_back(*std::move(outrun));
     } else if (!IsAbsentOrDamaged(outrun.status())) {
@@ -168,9 +171,9 @@ Status AddOutrunHeads(ObjectStore* folder, const std::string& key, Histories* fo
 
 }  // namespace
 
-std::string EncodeManifest(const Manifest& manifest, const std::string& key) {
+std::string EncodeManifest(const Manifest& manifest, const Keys& keys) {
   Catalogue masked = manifest.catalogue;
-  MaskHashes(key, &masked);
+  MaskHashes(keys, &masked);
   const kv::ArchiveRecord record = EncodeCatalogue(masked);
   std::string bytes(magic::kArchiveManifest);
   AppendFixed32(&bytes, kManifestFormat);
@@ -178,8 +181,12 @@ std::string EncodeManifest(const Manifest& manifest, const std::string& key) {
                                 manifest.times.index.value(), manifest.times.revision.value()}) {
     AppendVarint64(&bytes, number);
   }
-  for (const std::string& part :
-       {record.body, record.tail, EncodeRehearsals(manifest.rehearsals), manifest.config}) {
+  const Key key = keys.Find(masked.key);
+  const std::string wrapped = key.id == 0 || keys.EncodeDerived().empty()
+                                  ? ""
+                                  : WrapKeys(WrappingKeyOf(key), keys.EncodeDerived());
+  for (const std::string& part : {record.body, record.tail, EncodeRehearsals(manifest.rehearsals),
+                                  manifest.config, wrapped}) {
     AppendLengthPrefixed(&bytes, part);
   }
   manifest.times.clock.AppendTo(&bytes);
@@ -188,7 +195,7 @@ std::string EncodeManifest(const Manifest& manifest, const std::string& key) {
   return bytes;
 }
 
-Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key) {
+Result<Manifest> DecodeManifest(std::string_view bytes, const Keys& keys) {
   const Status damaged = DataLoss("the manifest is damaged");
   const std::string_view content = WithoutChecksum(bytes);
   if (!content.starts_with(magic::kArchiveManifest)) return damaged;
@@ -201,11 +208,12 @@ Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key) 
   }
   uint64_t numbers[4] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
-  std::string_view parts[4];
+  std::string_view parts[5];
   for (std::string_view& part : parts) reader.ReadLengthPrefixed(&part);
   Manifest manifest{.whole_until_ms = numbers[1],
                     .times = {.index = Index(numbers[2]), .revision = Revision(numbers[3])},
-                    .config = std::string(parts[3])};
+                    .config = std::string(parts[3]),
+                    .wrapped_keys = std::string(parts[4])};
   manifest.times.clock.ReadFrom(&reader);
   manifest.times.jumps.ReadFrom(&reader);
   if (!reader.AtEnd()) return damaged;
@@ -213,9 +221,18 @@ Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key) 
                                                              .body = std::string(parts[0]),
                                                              .tail = std::string(parts[1])}));
   if (manifest.catalogue.timelines.empty()) return damaged;
-  MaskHashes(key, &manifest.catalogue);
+  MaskHashes(keys, &manifest.catalogue);
   manifest.rehearsals = DecodeRehearsals(parts[2], manifest.catalogue);
   return manifest;
+}
+
+Result<Keys> UnlockArchive(const Manifest& manifest, Keys keys) {
+  KEEL_RETURN_IF_ERROR(CheckKey(manifest.catalogue, keys));
+  if (manifest.catalogue.key.IsNone()) return keys;
+  const Key key = keys.Find(manifest.catalogue.key);
+  keys.AddEncoded(UnwrapKeys(WrappingKeyOf(key), manifest.wrapped_keys).value_or(""));
+  keys.set_plain(Keys::Plain::kRefused);
+  return keys;
 }
 
 std::string ManifestId::Name() const {
@@ -233,10 +250,10 @@ std::optional<ManifestId> ManifestId::Parse(std::string_view name) {
   return id.Name() == name ? std::optional(id) : std::nullopt;
 }
 
-Result<Manifest> ReadManifest(ObjectStore* folder, const ManifestId& id, const std::string& key) {
+Result<Manifest> ReadManifest(ObjectStore* folder, const ManifestId& id, const Keys& keys) {
   return ReadAgainIfDamaged([&]() -> Result<Manifest> {
     KEEL_ASSIGN_OR_RETURN(const std::string bytes, folder->Get(id.Name()));
-    Result<Manifest> manifest = DecodeManifest(bytes, key);
+    Result<Manifest> manifest = DecodeManifest(bytes, keys);
     if (!manifest.ok()) return manifest.status().WithContext(id.Name());
     if (id.has_left || ManifestId{manifest->catalogue.timelines.back()}.Name() == id.Name())
       return manifest;
@@ -244,7 +261,7 @@ Result<Manifest> ReadManifest(ObjectStore* folder, const ManifestId& id, const s
   });
 }
 
-Result<Histories> ReadHistories(ObjectStore* folder, const std::string& key, const Manifest* own) {
+Result<Histories> ReadHistories(ObjectStore* folder, const Keys& keys, const Manifest* own) {
   KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, ListFolder(folder));
   if (own != nullptr) names.push_back(ManifestId{own->catalogue.timelines.back()}.Name());
   Histories found;
@@ -254,8 +271,8 @@ Result<Histories> ReadHistories(ObjectStore* folder, const std::string& key, con
   }
   std::ranges::stable_sort(found.manifests, std::greater<>(),
                            [](const ManifestId& id) { return id.record.last_serial; });
-  KEEL_RETURN_IF_ERROR(HeadSearch(folder, key, own).Run(&found));
-  KEEL_RETURN_IF_ERROR(AddOutrunHeads(folder, key, &found));
+  KEEL_RETURN_IF_ERROR(HeadSearch(folder, keys, own).Run(&found));
+  KEEL_RETURN_IF_ERROR(AddOutrunHeads(folder, keys, &found));
   return found;
 }
 

@@ -13,6 +13,7 @@
 
 #include "kv/index/log_time.h"
 #include "server/backup/archive/catalogue.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::backup {
@@ -34,13 +35,18 @@ struct Manifest {
   TimeRecord times = {};  // at the end of the last run, or later
   // The members at that time, as in a config entry. A restore asks them whether they still run.
   std::string config = {};
+  std::string wrapped_keys = {};  // only DecodeManifest() sets it
 };
 
 // A manifest is not encrypted. The key masks its hashes, with which an attacker could test guesses
-// of the data. With another key, only those come out wrong.
-[[nodiscard]] std::string EncodeManifest(const Manifest& manifest, const std::string& key);
+// of the data. Without that key, only those come out wrong. It also wraps the derived keys among
+// `keys`, so none of them may be newer than the catalogue's.
+[[nodiscard]] std::string EncodeManifest(const Manifest& manifest, const Keys& keys);
 // Returns FAILED_PRECONDITION for another format, and DATA_LOSS for damage.
-[[nodiscard]] Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key);
+[[nodiscard]] Result<Manifest> DecodeManifest(std::string_view bytes, const Keys& keys);
+// Returns the keys for the objects of the manifest's archive. So its newest key opens all of them,
+// even those from before a change of the recovery key. Fails like CheckKey().
+[[nodiscard]] Result<Keys> UnlockArchive(const Manifest& manifest, Keys keys);
 
 struct ManifestId {
   Timeline record;
@@ -67,9 +73,9 @@ struct Histories {
 };
 // Lists the folder, and usually reads one manifest, or more after a change of the leader. `own` is
 // a manifest that the caller has written, and that a late listing may lack. The call blocks.
-[[nodiscard]] Result<Histories> ReadHistories(ObjectStore* folder, const std::string& key,
+[[nodiscard]] Result<Histories> ReadHistories(ObjectStore* folder, const Keys& keys,
                                               const Manifest* own = nullptr);
 [[nodiscard]] Result<Manifest> ReadManifest(ObjectStore* folder, const ManifestId& id,
-                                            const std::string& key);
+                                            const Keys& keys);
 
 }  // namespace keel::backup

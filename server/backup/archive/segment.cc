@@ -71,11 +71,10 @@ Result<Segment> Open(const SegmentBytes& file) {
     return DataLoss("its SHA-256 or its length is wrong");
   }
   ChainStart start{.seed = SegmentChainSeed(file.bytes)};
-  KEEL_ASSIGN_OR_RETURN(start.cipher, OpenCipher({.file = file.name,
-                                                  .key = file.key,
-                                                  .is_encrypted = segment.header.is_encrypted,
-                                                  .salt = segment.header.salt,
-                                                  .key_check = segment.header.key_check}));
+  const SegmentHeader& header = segment.header;
+  KEEL_ASSIGN_OR_RETURN(start.cipher,
+                        file.keys.OpenCipher(file.name, {header.is_encrypted, header.salt,
+                                                         header.key_check, header.key_id}));
   if (segment.header.is_encrypted) {
     const ChainMasks masks = MasksOf(*start.cipher);
     segment.header.previous.chain ^= masks.before;
@@ -90,19 +89,21 @@ Result<Segment> Open(const SegmentBytes& file) {
 
 }  // namespace
 
-Result<SealedSegment> SealSegment(const SegmentDraft& draft, const std::string& key) {
+Result<SealedSegment> SealSegment(const SegmentDraft& draft, const Keys& keys) {
   KEEL_CHECK(!draft.entries.empty()) << "a segment needs at least one entry";
   SegmentHeader header{.cluster_id = draft.cluster_id,
                        .member_id = draft.member_id,
                        .previous = draft.previous,
                        .begins_chain = draft.begins_chain,
                        .written_ms = draft.written_ms,
-                       .is_encrypted = !key.empty()};
+                       .is_encrypted = keys.encrypts(),
+                       .key_id = keys.current().id};
   ChainStart start;
   ChainMasks masks;
   if (header.is_encrypted) {
     KEEL_ASSIGN_OR_RETURN(header.salt, RandomBytes(kSaltBytes));
-    start.cipher = std::make_unique<Cipher>(Cipher::Options{.key = key, .salt = header.salt});
+    start.cipher =
+        std::make_unique<Cipher>(Cipher::Options{.key = keys.current().bytes, .salt = header.salt});
     header.key_check = start.cipher->key_check();
     masks = MasksOf(*start.cipher);
     header.previous.chain ^= masks.before;

@@ -11,6 +11,7 @@
 
 #include "base/result.h"
 #include "server/backup/archive/segment_format.h"
+#include "server/backup/keys.h"
 
 namespace keel::backup {
 
@@ -33,14 +34,13 @@ struct SealedSegment {
   std::string bytes;
   ArchivePosition last;
 };
-// `key` comes from a key file; if it is empty, the segment is not encrypted. Fails only if the
-// system provides no random bytes.
-[[nodiscard]] Result<SealedSegment> SealSegment(const SegmentDraft& draft, const std::string& key);
+// Fails only if the system provides no random bytes.
+[[nodiscard]] Result<SealedSegment> SealSegment(const SegmentDraft& draft, const Keys& keys);
 
 struct SegmentBytes {
   std::string name;  // for error messages
   std::string_view bytes;
-  std::string key;
+  Keys keys;
 };
 [[nodiscard]] Result<Segment> OpenSegment(const SegmentBytes& file);
 

@@ -86,6 +86,7 @@ std::string EncodeSegmentHeader(const SegmentHeader& header) {
       << "the salt has the wrong length";
   bytes.append(header.is_encrypted ? header.salt : std::string(kSaltBytes, '\0'));
   AppendFixed32(&bytes, header.key_check);
+  AppendFixed64(&bytes, header.key_id);
   bytes.resize(kSegmentHeaderBytes - kChecksumBytes, '\0');
   AppendChecksum(&bytes);
   return bytes;
@@ -123,6 +124,7 @@ Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes) {
   std::string_view salt;
   reader.ReadBytes(kSaltBytes, &salt);
   reader.ReadFixed32(&header.key_check);
+  reader.ReadFixed64(&header.key_id);
   header.is_encrypted = bits[1] != 0;
   header.begins_chain = bits[2] == kBeginsChain;
   if (header.is_encrypted) header.salt = salt;

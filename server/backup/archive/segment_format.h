@@ -63,6 +63,7 @@ struct SegmentHeader {
   bool is_encrypted = false;
   std::string salt;  // kSaltBytes bytes; empty unless encrypted
   uint32_t key_check = 0;
+  uint64_t key_id = 0;
 
   friend bool operator==(const SegmentHeader&, const SegmentHeader&) = default;
 };

@@ -26,7 +26,7 @@ Result<SegmentWriter::Sealed> SegmentWriter::Seal(const Upload& upload, const Ru
                                      .begins_chain = begins_chain_ && first == entries_.begin(),
                                      .revision = upload.revision,
                                      .entries = {first, entries_.end()}},
-                                    options_.key));
+                                    options_.keys));
   const ObjectId piece = run.ObjectAt(run.objects());
   return Sealed{is_whole ? piece.Whole() : piece, std::move(segment.bytes), upload.revision};
 }

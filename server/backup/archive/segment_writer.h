@@ -13,6 +13,7 @@
 
 #include "server/backup/archive/catalogue.h"
 #include "server/backup/archive/segment.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::backup {
@@ -23,7 +24,7 @@ class SegmentWriter {
     ObjectStore* folder = nullptr;  // the timeline's
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
-    std::string key;
+    Keys keys;
     // A segment is complete when it reaches one of these.
     size_t whole_bytes = size_t{4} << 20;
     uint64_t whole_pieces = 256;

@@ -30,7 +30,7 @@ Status VerifyRun(const Archive& archive, const Run& run, const OnBytes& on_bytes
 }  // namespace
 
 Result<std::unique_ptr<SnapshotFileReader>> OpenBase(const Archive& archive, const Base& base) {
-  auto file = SnapshotFileReader::Open(archive.folder.get(), base.id().Path(), archive.key);
+  auto file = SnapshotFileReader::Open(archive.folder.get(), base.id().Path(), archive.keys);
   if (file.status().code() == Code::kNotFound) return ReportMissing(base.id());
   // The manifest has shown that this is an archive, so a foreign file in it is damage.
   if (file.status().code() == Code::kInvalidArgument)

@@ -49,7 +49,7 @@ void ArchiveMaintenance::Check(const std::weak_ptr<void>& owner) {
   is_checking_ = true;
   const uint64_t now_ms = environment_.clock->MonotonicMs();
   backup::CheckRequest request{.place = environment_.place,
-                               .key = options_.key,
+                               .keys = options_.keys,
                                .newest = *recorder_->manifest(),
                                .committed = recorder_->committed()->timelines.back()};
   if (settling_.has_value() && now_ms >= settling_since_ms_ + GarbageKeptMs()) {
@@ -149,7 +149,7 @@ void ArchiveMaintenance::MarkFormerAddress(const std::weak_ptr<void>& owner) {
   const std::string note = backup::EncodeManifest({.catalogue = {.cluster_id = catalogue.cluster_id,
                                                                  .address = catalogue.address,
                                                                  .timelines = catalogue.timelines}},
-                                                  "");
+                                                  {});
   environment_.mark_executor->Post([this, owner, environment = &environment_, former, id, note,
                                     cluster_id = catalogue.cluster_id] {
     const auto place = environment->open(former.address);

@@ -23,6 +23,10 @@ Archiver::Options NodeArchiveSource::WithSettings(Archiver::Options options) con
   return options;
 }
 
+bool NodeArchiveSource::BelongsTo(const kv::ReadView& view) const {
+  return settings_.HasSameArchive(view.settings()) && sealed_ca_ == view.auth().setup().sealed_ca;
+}
+
 ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
   const node::NodeStatus status = node_->status();
   const std::shared_ptr<const kv::ReadView> view = node_->view();
@@ -35,8 +39,7 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()},
           // A new leader knows the state only when it has applied an entry of its own term.
           .is_ready = !is_paused_ && !(is_replaced_ && is_replaced_()) &&
-                      view->applied_term() == status.term &&
-                      settings_.HasSameArchive(view->settings()),
+                      view->applied_term() == status.term && BelongsTo(*view),
           .config = status.config,
           .membership = status.membership};
 }

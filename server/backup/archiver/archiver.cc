@@ -86,7 +86,7 @@ Status Archiver::Begin(const ArchiveSource::SourceStatus& status) {
                                        .address = options_.address,
                                        .place = environment_.place,
                                        .folder = folder.get(),
-                                       .key = options_.key,
+                                       .keys = options_.keys,
                                        .retention = options_.retention,
                                        .rehearsals = status.records->rehearsals().tail,
                                        .log_base = status.log_base},

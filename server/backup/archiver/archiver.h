@@ -32,6 +32,7 @@
 #include "raft/types.h"
 #include "server/backup/archive/manifest.h"
 #include "server/backup/archive/retention.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 #include "server/node/members/membership.h"
 
@@ -102,9 +103,9 @@ class Archiver {
   struct Options {
     uint64_t cluster_id = 0;
     NodeId member;
-    uint64_t seed = 0;           // for the ids of timelines, so no two archivers may share it
-    std::string address;         // empty: the archiver only marks the addresses that were left
-    std::string key;             // the key from the key file; empty: no encryption
+    uint64_t seed = 0;    // for the ids of timelines, so no two archivers may share it
+    std::string address;  // empty: the archiver only marks the addresses that were left
+    backup::Keys keys;
     uint64_t interval_ms = 250;  // between two uploads
     size_t upload_bytes_max = size_t{4} << 20;
     size_t segment_bytes = size_t{4} << 20;  // these two end a segment; see backup::SegmentWriter

@@ -40,7 +40,7 @@ bool CatalogueRecorder::Follow(const kv::ArchiveRecord& applied) {
   return true;
 }
 
-Status CatalogueRecorder::StoreManifest(backup::Manifest parts, const std::string& key,
+Status CatalogueRecorder::StoreManifest(backup::Manifest parts, const backup::Keys& keys,
                                         backup::ObjectStore* folder) {
   if (!sealed_.has_value()) {
     parts.catalogue = committed_->catalogue;
@@ -51,7 +51,7 @@ Status CatalogueRecorder::StoreManifest(backup::Manifest parts, const std::strin
     is_manifest_due_ = false;
   }
   KEEL_RETURN_IF_ERROR(folder->Put(backup::ManifestId{sealed_->catalogue.timelines.back()}.Name(),
-                                   backup::EncodeManifest(*sealed_, key)));
+                                   backup::EncodeManifest(*sealed_, keys)));
   manifest_ = std::exchange(sealed_, std::nullopt);
   return {};
 }

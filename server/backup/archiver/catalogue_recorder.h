@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "server/backup/archive/manifest.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::server {
@@ -51,7 +52,8 @@ class CatalogueRecorder {
   [[nodiscard]] bool is_manifest_due() const { return is_manifest_due_ || sealed_.has_value(); }
   // Adds the committed catalogue to `parts`, and stores that. After a failure, it stores the same
   // bytes again.
-  Status StoreManifest(backup::Manifest parts, const std::string& key, backup::ObjectStore* folder);
+  Status StoreManifest(backup::Manifest parts, const backup::Keys& keys,
+                       backup::ObjectStore* folder);
 
   [[nodiscard]] bool is_waiting() const { return proposed_.has_value(); }
   [[nodiscard]] bool is_settled() const {

@@ -69,7 +69,7 @@ void Archiver::Leadership::StartWriter(bool begins_chain) {
   writer_.emplace(backup::SegmentWriter::Options{.folder = folder_.get(),
                                                  .cluster_id = options_.cluster_id,
                                                  .member_id = options_.member.value(),
-                                                 .key = options_.key,
+                                                 .keys = options_.keys,
                                                  .whole_bytes = options_.segment_bytes,
                                                  .whole_pieces = options_.segment_pieces,
                                                  .begins_chain = begins_chain},
@@ -221,7 +221,7 @@ Status Archiver::Leadership::StoreManifest(const SourceStatus& status) {
       {.rehearsals = backup::DecodeRehearsals(status.records->rehearsals().tail, draft()),
        .times = status.times,
        .config = has_members ? status.config->Encode(status.membership->Encode()) : ""},
-      options_.key, cluster_folder_.get()));
+      options_.keys, cluster_folder_.get()));
   due_.manifest_ms = NowMs() + options_.manifest_every_ms;
   return {};
 }
@@ -271,7 +271,8 @@ bool Archiver::Leadership::IsBaseDue(const SourceStatus& status) const {
   const std::vector<backup::Base>& bases = draft().bases;
   if (!bases.empty() && bases.back().at.index >= status.applied) return false;
   const backup::Base* const base = draft().BaseOfEnd();
-  if (base == nullptr || !writer_.has_value()) return true;
+  // After a change of the key, the newest moment should not depend on the older keys.
+  if (base == nullptr || !writer_.has_value() || base->key_id != draft().key.id) return true;
   const backup::Stretch since{base, draft().RunsAfter(base->at.index)};
   const backup::Rehearsals rehearsals =
       backup::DecodeRehearsals(status.records->rehearsals().tail, draft());
@@ -289,10 +290,11 @@ void Archiver::Leadership::BeginBase() {
                                   .base = {.timeline = draft().timeline(),
                                            .number = draft().bases_ended + 1,
                                            .written_ms = environment_.clock->WallMs(),
-                                           .uptime_ms = UptimeMs()},
+                                           .uptime_ms = UptimeMs(),
+                                           .key_id = draft().key.id},
                                   .cluster_id = options_.cluster_id,
                                   .member_id = options_.member.value(),
-                                  .key = options_.key});
+                                  .keys = options_.keys});
   if (writer_.has_value()) return;
   // The segments after the first base are stored while it is written, however long that takes.
   const backup::BasePosition& at = waiting_base_->base().at;

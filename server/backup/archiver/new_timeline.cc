@@ -18,16 +18,16 @@ constexpr char kChooseAnotherAddress[] =
 
 // Takes over what the cluster's own history has left at the address. Other histories stay apart.
 Status Adopt(const NewTimeline& timeline, Catalogue* catalogue) {
-  KEEL_ASSIGN_OR_RETURN(backup::Histories read, ReadHistories(timeline.folder, timeline.key));
+  KEEL_ASSIGN_OR_RETURN(backup::Histories read, ReadHistories(timeline.folder, timeline.keys));
   const auto histories = std::make_shared<const backup::Histories>(std::move(read));
   const auto own = std::ranges::find_if(histories->heads, [&](const backup::Manifest& head) {
     return Includes(catalogue->timelines, head.catalogue.timelines.back());
   });
   if (own == histories->heads.end()) return {};
-  KEEL_RETURN_IF_ERROR(CheckKey(own->catalogue, timeline.key).WithContext(kChooseAnotherAddress));
+  KEEL_RETURN_IF_ERROR(CheckKey(own->catalogue, timeline.keys).WithContext(kChooseAnotherAddress));
   KEEL_ASSIGN_OR_RETURN(
       backup::Archive archive,
-      backup::OpenHead({timeline.folder->Folder(""), histories, &*own}, timeline.key));
+      backup::OpenHead({timeline.folder->Folder(""), histories, &*own}, timeline.keys));
   Catalogue& found = archive.manifest.catalogue;
   std::erase_if(found.timelines, [catalogue](const backup::Timeline& one) {
     return Includes(catalogue->timelines, one);
@@ -48,7 +48,6 @@ Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) 
     former.push_back({catalogue->address, serial, catalogue->uptime_ms});
   if (former.size() > kFormerAddressesMax) former.erase(former.begin());
   catalogue->address = timeline.address;
-  catalogue->key_id = backup::KeyIdOf(timeline.key);
   catalogue->first_serial = serial;
   catalogue->start = Index();
   catalogue->bases.clear();
@@ -60,7 +59,7 @@ Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) 
 // But nobody has chosen to give up another restore of it, or a cluster that has run beside this
 // one.
 Status ReplaceAncestors(const NewTimeline& timeline, Catalogue* catalogue) {
-  auto heads = backup::ListHeads(timeline.place, timeline.key);
+  auto heads = backup::ListHeads(timeline.place, timeline.keys);
   // The check reports the folders that cannot be read.
   if (!heads.ok()) return heads.status().code() == Code::kUnavailable ? heads.status() : Status();
   std::erase_if(*heads, [catalogue](const backup::Head& head) {
@@ -100,8 +99,10 @@ Result<Catalogue> BeginTimeline(const NewTimeline& timeline, const kv::ArchiveRe
   if (catalogue.address != timeline.address) {
     KEEL_RETURN_IF_ERROR(Move(timeline, committed.serial + 1, &catalogue));
   } else if (timeline.folder != nullptr) {
-    KEEL_RETURN_IF_ERROR(CheckKey(catalogue, timeline.key).WithContext(kChooseAnotherAddress));
+    KEEL_RETURN_IF_ERROR(
+        CheckMayContinue(catalogue, timeline.keys).WithContext(kChooseAnotherAddress));
   }
+  catalogue.key = timeline.keys.current().name();
   catalogue.timelines.push_back({.id = timeline.id, .last_serial = committed.serial});
   catalogue.bases_ended = 0;
   catalogue.is_cut_off = false;

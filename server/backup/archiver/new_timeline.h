@@ -9,6 +9,7 @@
 
 #include "server/backup/archive/catalogue.h"
 #include "server/backup/archive/retention.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 
 namespace keel::server {
@@ -22,7 +23,7 @@ struct NewTimeline {
   std::string address;
   backup::ObjectStore* place = nullptr;   // at the address; null if that is empty
   backup::ObjectStore* folder = nullptr;  // the cluster's in there
-  std::string key;
+  backup::Keys keys;
   backup::Retention retention;
   std::string rehearsals = {};  // their record
   Index log_base;               // the leader's log has the entries after this one

@@ -93,15 +93,39 @@ Status ArchiveProbe::CheckRestoreFinds(const std::string& address) const {
       ". Restart the members one by one without that flag, or with --archive=" + address);
 }
 
+// The cluster may have archived to this address before.
+Status ArchiveProbe::CheckKeys(const Probe& probe, backup::ObjectStore* archive) const {
+  KEEL_ASSIGN_OR_RETURN(const backup::Histories found,
+                        backup::ReadHistories(archive, environment_.key_file));
+  for (const backup::Manifest& head : found.heads) {
+    if (environment_.recovery_key_path.empty()) {
+      KEEL_RETURN_IF_ERROR(backup::CheckKey(head.catalogue, environment_.key_file)
+                               .WithContext("all members need the same --archive-key-file"));
+    } else if (probe.encrypts == head.catalogue.key.IsNone()) {
+      return FailedPrecondition(std::string("the cluster's backups there are ") +
+                                (probe.encrypts ? "plain" : "encrypted") +
+                                ", and an archive cannot have both kinds: choose another address");
+    }
+  }
+  return {};
+}
+
 // The listing comes before the write, because some servers create a missing bucket for a write.
 Result<std::unique_ptr<backup::ObjectStore>> ArchiveProbe::OpenAndCheck(const Probe& probe) {
   KEEL_RETURN_IF_ERROR(CheckRestoreFinds(probe.address));
   const auto view = environment_.node->view();
-  if (environment_.key.empty() && view->settings().TextOr(kv::Setting::kArchive, "").empty() &&
+  const std::string& key_path = environment_.recovery_key_path;
+  if (key_path.empty() && !environment_.key_file.encrypts() &&
+      view->settings().TextOr(kv::Setting::kArchive, "").empty() &&
       !view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
     return FailedPrecondition(
         "the cluster's earlier backups were encrypted: give all members --archive-key-file. To go "
         "on without encryption, run `keelctl settings reset archive` first");
+  }
+  if (probe.encrypts && !key_path.empty() && environment_.disk->Exists(key_path).value_or(false)) {
+    return FailedPrecondition("its host still has " + key_path +
+                              ", with which a thief could read all later backups: keep the "
+                              "recovery key away from the members' hosts, and delete that file");
   }
   deadline_ms_ = environment_.clock->MonotonicMs() + kProbeTimeoutMs;
   const backup::StoreEnvironment access{environment_.disk, environment_.clock,
@@ -109,12 +133,7 @@ Result<std::unique_ptr<backup::ObjectStore>> ArchiveProbe::OpenAndCheck(const Pr
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(probe.address, access));
   auto archive = backup::FolderOfCluster(*place, environment_.node->cluster_id());
   KEEL_RETURN_IF_ERROR(archive->Prepare());
-  KEEL_ASSIGN_OR_RETURN(const backup::Histories found,
-                        backup::ReadHistories(archive.get(), environment_.key));
-  for (const backup::Manifest& head : found.heads) {
-    KEEL_RETURN_IF_ERROR(backup::CheckKey(head.catalogue, environment_.key)
-                             .WithContext("all members need the same --archive-key-file"));
-  }
+  KEEL_RETURN_IF_ERROR(CheckKeys(probe, archive.get()));
   KEEL_RETURN_IF_ERROR(
       CheckArchiveWritable(archive.get(), environment_.node->id(), *environment_.clock));
   return archive;
@@ -126,8 +145,11 @@ void ArchiveProbe::Poll() {
   environment_.executor->PostAfter(kProbePollUs, [this] { Poll(); });
   const std::string text = Announced();
   const size_t space = text.find(' ');
-  if (space == std::string::npos || !environment_.node->holds_state()) return;
-  const Probe probe{.id = text.substr(0, space), .address = text.substr(space + 1)};
+  if (space == std::string::npos || space + 3 > text.size() || !environment_.node->holds_state())
+    return;
+  const Probe probe{.id = text.substr(0, space),
+                    .encrypts = text[space + 1] == '1',
+                    .address = text.substr(space + 3)};
   if (probe.id == verdict().id) return;
   const Status joined = Join(probe);
   const MutexLock lock(&mutex_);
@@ -143,16 +165,17 @@ Status ArchiveProbe::Join(const Probe& probe) {
         "same directory, or use the same AWS_ENDPOINT_URL");
   }
   KEEL_RETURN_IF_ERROR(marker.status());
-  if (*marker == Hmac(environment_.key, probe.marker())) return {};
+  if (*marker == Hmac(environment_.key_file.current().bytes, probe.marker())) return {};
   return FailedPrecondition(
       std::string("all members need the same --archive-key-file, and this one has ") +
-      (environment_.key.empty() ? "none" : "another key than the member that asks") +
+      (environment_.key_file.encrypts() ? "another key than the member that asks" : "none") +
       "; a member reads the file at its start");
 }
 
 // ---- this member's own probe ----
 
-void ArchiveProbe::Run(const std::string& address, OnceCallback<Result<Names>> done) {
+void ArchiveProbe::Run(const std::string& address, bool encrypts,
+                       OnceCallback<Result<Names>> done) {
   if (!backup::IsUrl(address) && !address.starts_with('/')) {
     return std::move(done)(
         InvalidArgument("invalid address: want s3://BUCKET/PREFIX, or the absolute path of a "
@@ -160,20 +183,22 @@ void ArchiveProbe::Run(const std::string& address, OnceCallback<Result<Names>> d
   }
   if (Status bad = backup::CheckAddress(address); !bad.ok()) return std::move(done)(std::move(bad));
   if (is_busy_.exchange(true)) return std::move(done)(ProbeIsBusy());
-  environment_.executor->Post([this, address, done = std::move(done)]() mutable {
-    Result<Names> unreached = Lead(address);
+  environment_.executor->Post([this, address, encrypts, done = std::move(done)]() mutable {
+    Result<Names> unreached = Lead(address, encrypts);
     is_busy_ = false;
     std::move(done)(std::move(unreached));
   });
 }
 
-Result<ArchiveProbe::Names> ArchiveProbe::Lead(const std::string& address) {
+Result<ArchiveProbe::Names> ArchiveProbe::Lead(const std::string& address, bool encrypts) {
   KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(sizeof(uint64_t)));
-  const Probe probe{.id = HexNumber(DecodeFixed64(random.data())), .address = address};
+  const Probe probe{
+      .id = HexNumber(DecodeFixed64(random.data())), .encrypts = encrypts, .address = address};
   const std::string marker = probe.marker();
   const auto archive = OpenAndCheck(probe);
   const Status marked =
-      archive.ok() ? (*archive)->Put(marker, Hmac(environment_.key, marker)) : archive.status();
+      archive.ok() ? (*archive)->Put(marker, Hmac(environment_.key_file.current().bytes, marker))
+                   : archive.status();
   if (!marked.ok()) return MemberFailedProbe(environment_.name, ExplainProbeFailure(marked));
   Result<Names> unreached = AskVoters(probe);
   if (Announced().starts_with(probe.id)) (void)Announce("");
@@ -196,7 +221,7 @@ Status ArchiveProbe::Announce(const std::string& text) {
 }
 
 Result<ArchiveProbe::Names> ArchiveProbe::AskVoters(const Probe& probe) {
-  KEEL_RETURN_IF_ERROR(Announce(probe.id + ' ' + probe.address));
+  KEEL_RETURN_IF_ERROR(Announce(probe.id + (probe.encrypts ? " 1 " : " 0 ") + probe.address));
   const node::NodeStatus status = environment_.node->status();
   Names unreached;
   for (const node::MemberInfo& member : status.membership->members()) {

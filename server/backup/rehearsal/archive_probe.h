@@ -17,6 +17,7 @@
 
 #include "base/executor.h"
 #include "base/mutex.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 #include "server/node/node.h"
 
@@ -34,7 +35,9 @@ class ArchiveProbe {
     FileSystem* disk = nullptr;
     node::Node* node = nullptr;
     std::string name;  // of this member
-    std::string key;   // of the archive
+    backup::Keys key_file;
+    // Only a cluster with its own CA has this path, at which no file may be left.
+    std::string recovery_key_path;
     std::string restore_from_flag;
     std::string archive_flag;
     // Returns an encoded api::MemberReport.
@@ -46,7 +49,7 @@ class ArchiveProbe {
 
   // Calls `done` on any thread with the names of the voters that could not be reached.
   using Names = std::vector<std::string>;
-  void Run(const std::string& address, OnceCallback<Result<Names>> done);
+  void Run(const std::string& address, bool encrypts, OnceCallback<Result<Names>> done);
 
   // This member's result for the newest probe of another member.
   struct Verdict {
@@ -58,19 +61,21 @@ class ArchiveProbe {
  private:
   struct Probe {
     std::string id;
+    bool encrypts = false;
     std::string address;
 
     [[nodiscard]] std::string marker() const { return ".check-" + id; }
   };
   void Poll();
   [[nodiscard]] Status Join(const Probe& probe);
-  [[nodiscard]] Result<Names> Lead(const std::string& address);
+  [[nodiscard]] Result<Names> Lead(const std::string& address, bool encrypts);
   [[nodiscard]] Result<Names> AskVoters(const Probe& probe);
   // Returns false if the voter cannot be reached.
   [[nodiscard]] Result<bool> AwaitVoter(const node::MemberInfo& voter, const Probe& probe);
   [[nodiscard]] Status Announce(const std::string& text);
   [[nodiscard]] std::string Announced() const;
   [[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenAndCheck(const Probe& probe);
+  [[nodiscard]] Status CheckKeys(const Probe& probe, backup::ObjectStore* archive) const;
   [[nodiscard]] Status CheckRestoreFinds(const std::string& address) const;
   [[nodiscard]] bool IsOver() const;
 

@@ -176,7 +176,7 @@ Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
   result->revision = live.revision;
   KEEL_ASSIGN_OR_RETURN(backup::Catalogue awaited, AwaitArchived(live.revision));
   const backup::Archive archive{.folder = environment_.folder,
-                                .key = environment_.key,
+                                .keys = environment_.keys,
                                 .manifest = {.catalogue = std::move(awaited)}};
   const Index read_before =
       std::exchange(result->through, archive.catalogue().runs.back().end.index);

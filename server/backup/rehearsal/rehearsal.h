@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "base/executor.h"
+#include "server/backup/keys.h"
 #include "server/backup/restore/archive_restore.h"
 #include "server/node/node.h"
 
@@ -42,9 +43,9 @@ class Rehearsal {
     FileSystem* disk = nullptr;
     node::Node* node = nullptr;
     std::shared_ptr<backup::ObjectStore> folder;  // the cluster's
-    std::string key;                              // of the archive
-    uint64_t interval_ms = 0;                     // 0: no rehearsals
-    std::function<bool()> can_read;               // whether this member sees the archive
+    backup::Keys keys;
+    uint64_t interval_ms = 0;        // 0: no rehearsals
+    std::function<bool()> can_read;  // whether this member sees the archive
     std::function<bool()> must_stop;
     std::string data_dir;
     bool is_encrypted = false;  // whether the member encrypts its own store

@@ -66,7 +66,7 @@ Status ArchiveFollower::Refresh() {
   if (archive_.folder->is_remote() && now_ms < refreshed_ms_ + kRemotePollMs) return {};
   refreshed_ms_ = now_ms;
   KEEL_ASSIGN_OR_RETURN(archive_,
-                        backup::OpenArchive(archive_.folder.get(), {.key = archive_.key}));
+                        backup::OpenArchive(archive_.folder.get(), {.keys = archive_.keys}));
   if (reader_.has_value()) reader_->Extend(archive_);
   return {};
 }

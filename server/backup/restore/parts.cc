@@ -50,6 +50,15 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   return old;
 }
 
+Status ReplaceSealedCa(const std::string& sealed_ca, kv::Engine* engine) {
+  const std::string name = kv::layout::NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCaName);
+  kv::WriteBatch batch;
+  sealed_ca.empty() ? batch.Delete(name) : batch.Put(name, sealed_ca);
+  KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine));
+  KEEL_RETURN_IF_ERROR(engine->Write(batch, state.applied));
+  return engine->Sync();
+}
+
 // Returns a first revision that no earlier restore has reached, even an unknown one, unless that
 // cluster has averaged 100,000 revisions a second ever since. It counts units of 10 microseconds
 // and has 14 digits from 2026 to 2054: keelctl takes 13 for a time, and Lua's cjson rounds 15.
@@ -206,6 +215,10 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
                         node::CheckVersion(engine.get(), options.version_max));
   KEEL_ASSIGN_OR_RETURN(const RestoreOptions::OldCluster former, ReadOldCluster(engine.get()));
   if (options.on_verified) KEEL_RETURN_IF_ERROR(options.on_verified(former));
+  if (options.choose_keys) {
+    KEEL_ASSIGN_OR_RETURN(member.backup_keys, options.choose_keys(former));
+    KEEL_RETURN_IF_ERROR(ReplaceSealedCa(member.backup_keys.sealed_ca, engine.get()));
+  }
   KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
   Restored& restored = member.restored;
   restored = {.cluster_id = member.cluster.id,
@@ -245,6 +258,11 @@ Status SaveMember(const RestoreOptions& options, const NewMember& member,
   if (!member.ring.keys.empty()) {
     KEEL_RETURN_IF_ERROR(encryption::WriteKeyRing(
         options.files, {encryption::KeyRingPath(directory), options.encryption_key}, member.ring));
+  }
+  if (!member.backup_keys.sealed_ca.empty()) {
+    KEEL_ASSIGN_OR_RETURN(const MemberKeysFile file,
+                          MemberKeysFile::Open({options.files, directory, options.encryption_key}));
+    KEEL_RETURN_IF_ERROR(file.Write(member.backup_keys));
   }
   // No member has led in the term of the base, and none may do so later.
   KEEL_RETURN_IF_ERROR(files->SaveTerm(member.base.term));

@@ -51,6 +51,7 @@ struct NewMember {
   NodeId id;
   raft::Position base = kRestoredBase;
   encryption::KeyRing ring = {};  // without keys if the directory is not encrypted
+  MemberKeys backup_keys = {};
   Restored restored = {};
 };
 // Builds the initial state of the new cluster in `directory`/kv. The cluster keeps the version of

@@ -21,9 +21,9 @@ node::MemberRecord ReadRecordIn(const std::string& data_dir) {
 
 Result<Restored> Restore(const RestoreOptions& options) {
   KEEL_RETURN_IF_ERROR(CheckInitialCluster(options));
-  KEEL_ASSIGN_OR_RETURN(
-      const auto file, backup::SnapshotFileReader::Open(
-                           {.files = options.files, .path = options.snapshot, .key = options.key}));
+  KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open({.files = options.files,
+                                                                           .path = options.snapshot,
+                                                                           .keys = options.keys}));
   return CreateMember(options, BuilderOfSnapshot(file.get()));
 }
 

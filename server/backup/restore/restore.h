@@ -18,6 +18,8 @@
 #include "base/result.h"
 #include "kv/engine/level_engine.h"
 #include "server/backup/archive/find.h"
+#include "server/backup/keys.h"
+#include "server/backup/restore/member_keys.h"
 #include "server/backup/snapshot_check.h"
 #include "server/backup/snapshot_reader.h"
 #include "server/node/members/cluster_version.h"
@@ -33,7 +35,7 @@ struct RestoreOptions {
   FileSystem* files = nullptr;
   const Clock* clock = nullptr;
   std::string snapshot;
-  std::string key;   // the key from the key file; empty: none
+  backup::Keys keys;
   std::string name;  // name of the member to create
   std::string data_dir;
   std::string initial_cluster;
@@ -86,6 +88,9 @@ struct RestoreOptions {
     bool is_standby = false;
   };
   std::function<Status(const OldCluster&)> on_verified;
+  // If this is set, it is called after `on_verified`. The new member gets these keys, and their
+  // sealed CA replaces that of the backup, even if it is empty.
+  std::function<Result<MemberKeys>(const OldCluster&)> choose_keys;
 };
 
 struct Restored {

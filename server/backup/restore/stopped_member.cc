@@ -115,7 +115,7 @@ class DirectoryReader {
     backup::SnapshotWriter writer(std::move(file), {.cluster_id = member_.cluster_id,
                                                     .member_id = member_.id.value(),
                                                     .saved_ms = options_.clock->WallMs(),
-                                                    .key = snapshot.key,
+                                                    .keys = snapshot.keys,
                                                     .has_thread = true});
     kv::SnapshotReader reader(machine_->view(), {});
     while (true) {

@@ -16,6 +16,7 @@
 #include "base/ids.h"
 #include "base/result.h"
 #include "raft/log.h"
+#include "server/backup/keys.h"
 #include "server/backup/restore/parts.h"
 #include "server/backup/store/object_store.h"
 
@@ -50,7 +51,7 @@ struct StoppedMember {
 
 struct StoppedSnapshotOptions {
   std::function<Result<std::unique_ptr<backup::ObjectWriter>>()> create_file;
-  std::string key;  // for the snapshot file; empty: not encrypted
+  backup::Keys keys;
   // Saves as much as can be read, although the member has a problem.
   bool accepts_damage = false;
   // Called regularly. If it returns an error, no file is saved.

@@ -98,7 +98,7 @@ Status StoreRebuilder::BuildFromAddress(const std::string& address) {
   KEEL_ASSIGN_OR_RETURN(const auto place, access_.open(address));
   const std::string cluster = HexNumber(member_.record.cluster_id);
   KEEL_ASSIGN_OR_RETURN(std::vector<backup::Head> heads,
-                        backup::ListHeads(place.get(), access_.key, cluster));
+                        backup::ListHeads(place.get(), access_.keys, cluster));
   std::erase_if(heads, [this](const backup::Head& head) {
     return head.catalogue().cluster_id != member_.record.cluster_id;
   });
@@ -113,7 +113,7 @@ Status StoreRebuilder::BuildFromAddress(const std::string& address) {
 }
 
 Status StoreRebuilder::BuildFromHistory(const backup::Head& head, bool has_fork) {
-  KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenHead(head, access_.key));
+  KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenHead(head, access_.keys));
   Status first;
   for (const Attempt& attempt : Plan(archive.catalogue(), has_fork)) {
     // Another attempt may need fewer objects, or other ones.

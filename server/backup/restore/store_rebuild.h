@@ -12,6 +12,7 @@
 
 #include "base/result.h"
 #include "kv/index/state.h"
+#include "server/backup/keys.h"
 #include "server/backup/store/object_store.h"
 #include "server/node/member_recovery.h"
 
@@ -19,7 +20,7 @@ namespace keel::restore {
 
 struct ArchiveAccess {
   std::function<Result<std::unique_ptr<backup::ObjectStore>>(const std::string& address)> open;
-  std::string key;
+  backup::Keys keys;
   // Called regularly. An error ends the rebuild.
   std::function<Status()> on_progress = [] { return Status(); };
 };

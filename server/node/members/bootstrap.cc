@@ -55,6 +55,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_version_max(description.version_max);
   message.set_report(description.report);
   message.set_restore_plan(description.restore_plan);
+  message.set_backup_keys(description.backup_keys);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -79,7 +80,8 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .config = message.config(),
       .report = message.report(),
       .version_max = message.version_max(),
-      .restore_plan = message.restore_plan()};
+      .restore_plan = message.restore_plan(),
+      .backup_keys = message.backup_keys()};
 }
 
 std::string EndpointsFlagOf(const MemberDescription& running) {

@@ -44,6 +44,7 @@ struct MemberDescription {
   std::string report;  // an encoded api::MemberReport, for the console; may be empty
   uint32_t version_max = kClusterVersionMax;  // the newest cluster version that it supports
   std::string restore_plan = {};              // see Bootstrap::Options
+  std::string backup_keys = {};               // a secret: see server::BackupKeys
 
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };

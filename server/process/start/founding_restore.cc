@@ -27,8 +27,8 @@ backup::StoreEnvironment StoreEnvironmentOf(const FoundingRestore::Environment& 
 }
 
 // The manifest does not know the last segments.
-Revision FindLastRevision(const backup::Head& head, const std::string& key) {
-  const Result<backup::Archive> archive = backup::OpenHead(head, key);
+Revision FindLastRevision(const backup::Head& head, const backup::Keys& keys) {
+  const Result<backup::Archive> archive = backup::OpenHead(head, keys);
   const bool has_runs = archive.ok() && !archive->catalogue().runs.empty();
   return std::max(head.manifest->times.revision,
                   has_runs ? archive->catalogue().runs.back().revision : Revision());
@@ -36,7 +36,7 @@ Revision FindLastRevision(const backup::Head& head, const std::string& key) {
 
 // Returns null if the address names no file, so that it must be an archive.
 Result<std::unique_ptr<backup::SnapshotFileReader>> OpenSnapshot(
-    const std::string& address, const std::string& key,
+    const std::string& address, const backup::Keys& keys,
     const backup::StoreEnvironment& environment) {
   const Result<backup::ObjectPlace> place = backup::OpenPlaceOf(address, environment);
   if (!place.ok()) return nullptr;
@@ -49,7 +49,7 @@ Result<std::unique_ptr<backup::SnapshotFileReader>> OpenSnapshot(
   } else if (environment.files->List(address).ok()) {
     return nullptr;
   }
-  return backup::SnapshotFileReader::Open(place->store.get(), place->name, key);
+  return backup::SnapshotFileReader::Open(place->store.get(), place->name, keys);
 }
 
 }  // namespace
@@ -83,9 +83,8 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .encryption_key = encryption_key,
               .version_max = config_.program_version.version_max,
               .engine = EngineLimitsOf(config_.limits)};
-  if (!config_.archive_key_file.empty()) {
-    KEEL_ASSIGN_OR_RETURN(options_.key, ReadKeyFile(options_.files, config_.archive_key_file));
-  }
+  KEEL_ASSIGN_OR_RETURN(options_.keys,
+                        backup::Keys::ReadKeyFile(options_.files, config_.archive_key_file));
   options_.on_progress = [this, throttle = std::make_shared<LogThrottle>()](const auto& at) {
     if (at.total_bytes != 0 && throttle->Allow(environment_.clock->MonotonicUs()).has_value()) {
       KEEL_LOG(kInfo, "restoring")
@@ -102,13 +101,13 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
   // The flags may have stayed in a unit file since the last disaster, or since the archive moved.
   if (!config_.archive.empty() && !backup::IsSameAddress(config_.archive, config_.restore_from)) {
     KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(config_.archive, access));
-    const auto heads = backup::ListHeads(place.get(), options_.key);
+    const auto heads = backup::ListHeads(place.get(), options_.keys);
     if (heads.ok()) options_.heads = *heads;
     if (!heads.ok() && heads.status().code() != Code::kNotFound)
       return heads.status().WithContext("--archive cannot be searched for newer data");
   }
   KEEL_RETURN_IF_ERROR(options_.files->CreateDirectory(staging_));
-  KEEL_ASSIGN_OR_RETURN(const auto file, OpenSnapshot(config_.restore_from, options_.key, access));
+  KEEL_ASSIGN_OR_RETURN(const auto file, OpenSnapshot(config_.restore_from, options_.keys, access));
   KEEL_RETURN_IF_ERROR(file == nullptr ? BuildFromArchive() : BuildFromSnapshot(file.get()));
   KEEL_RETURN_IF_ERROR(options_.files->SyncDirectory(staging_));
   return options_.files->SyncDirectory(config_.data_dir);
@@ -117,7 +116,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
 Status FoundingRestore::BuildFromArchive() {
   KEEL_ASSIGN_OR_RETURN(const auto place,
                         backup::OpenStore(config_.restore_from, StoreEnvironmentOf(environment_)));
-  const auto heads = backup::ListHeads(place.get(), options_.key);
+  const auto heads = backup::ListHeads(place.get(), options_.keys);
   const auto head = heads.ok() ? backup::ChooseHead(*heads, *place, {}) : heads.status();
   if (head.status().code() == Code::kNotFound) {
     return NotFound(std::string(head.status().message()) +
@@ -125,7 +124,7 @@ Status FoundingRestore::BuildFromArchive() {
   }
   KEEL_RETURN_IF_ERROR(head.status());
   options_.heads.insert(options_.heads.end(), heads->begin(), heads->end());
-  KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenHead(*head, options_.key));
+  KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenHead(*head, options_.keys));
   KEEL_ASSIGN_OR_RETURN(const restore::RestorePlan plan,
                         restore::PlanRestore(archive, config_.restore_target, *options_.clock));
   KEEL_LOG(kInfo, "restore_planned")
@@ -178,7 +177,7 @@ Status FoundingRestore::CheckNotOutdated(uint64_t cluster_id, const std::string&
          std::ranges::none_of(other.ancestors, is_this_moment))) {
       continue;
     }
-    const Revision last = FindLastRevision(head, options_.key);
+    const Revision last = FindLastRevision(head, options_.keys);
     if (last <= highest) continue;
     if (other.bases.empty()) {
       KEEL_LOG(kWarning, "restore_incomplete")

@@ -59,7 +59,7 @@ COMMANDS = {
     "cluster init": ("surplus", ()),  # tests/system/setup runs it without an argument
     "cluster join": (f"{NOBODY} --token=wrong --dir={{folder}}/joiner", ()), "app add": ("name --prefix=app/ --dir={folder}/app", ()),
     "cluster move": ("a=127.0.0.2 --dir={folder}/moved", ()), "app list": ("", ()), "app remove": ("name", ()),
-    "cluster lock-out": ("name", ()), "token create": ("", ()), "token list": ("", ()), "token revoke": ("0123abcd", ()),
+    "cluster lock-out": ("name", ()), "cluster new-recovery-key": ("{folder}/new.key", ()), "token create": ("", ()), "token list": ("", ()), "token revoke": ("0123abcd", ()),
     **{f"table {verb}": ("orders", ()) for verb in ("create", "list", "query", "verify")}, "table drop": ("orders --yes", ()),
     **{f"table {verb}": ("orders 1", ()) for verb in ("get", "delete")},
     "table insert": ("orders {{}}", ()), "table update": ("orders 1 status=paid", ()), "queue enqueue": ("mails 1", ()),

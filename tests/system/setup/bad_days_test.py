@@ -79,7 +79,7 @@ def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(sit
     a, b, c = site.start("abc")
     archive, backup = site.folder / "archive", site.folder / "backup.keel"
     archive.mkdir()
-    a.ctl("settings", "set", "archive", archive)
+    a.ctl("settings", "set", "archive", archive, "--plain")
     a.ctl("put", "k", "old")
     at(a, "get", "k")
     at(a, "snapshot", "save", backup)
@@ -158,7 +158,7 @@ def test_a_cluster_archives_again_after_its_fence_is_lifted(site):
     a, b, c = site.start("abc")
     archive = site.folder / "archive"
     archive.mkdir()
-    a.ctl("settings", "set", "archive", archive)
+    a.ctl("settings", "set", "archive", archive, "--plain")
     at(a, "get", "k")
     for host in (b, c):
         host.kill()
@@ -255,7 +255,7 @@ def test_a_removed_member_exits_for_good(site):
 def test_doctor_names_what_would_be_lost_with_the_host(site):
     a, = site.start("a")
     (a.folder / "data/backups").mkdir()
-    a.ctl("settings", "set", "archive", a.folder / "data/backups")
+    a.ctl("settings", "set", "archive", a.folder / "data/backups", "--plain")
     texts = ("recovery.key is still on the host of a", "inside the data directory of a")
     assert all(text in a.doctor() for text in texts)
     (a.folder / "recovery.key").rename(site.folder / "recovery.key")

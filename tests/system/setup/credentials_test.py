@@ -93,55 +93,39 @@ def test_an_application_that_may_only_read_can_store_nothing_but_reports(site):
 
 
 def test_a_restore_needs_only_the_recovery_file_and_names_what_it_revives(site):
-    key, archive = site.folder / "key", site.folder / "archive"
-    key.write_text("1" * 64)
+    archive, recovery = site.folder / "archive", site.folder / "later.key"
     archive.mkdir()
-    a, = site.start("a", "--", f"--archive-key-file={key}", f"--archive={archive}")
+    a, = site.start("a")
+    first_key = f"--recovery-key={site.recovery_key(a)}"
+    a.ctl("settings", "set", "archive", archive, first_key)
     a.add_app("shop", "--prefix=shop/")
     wait_for("the archive has a base", lambda: list(archive.rglob("base-*")), 120)
-    recovery = site.folder / "later.key"
-    recovery.write_text("2" * 64)
-    assert "also has the key of the backups" in a.init(f"--recovery-key={recovery}")
+    a.ctl("cluster", "new-recovery-key", recovery)
     revision = json.loads(a.ctl("put", "k", "v", "-w=json"))["header"]["revision"]
     a.add_app("shop", "--prefix=shop/", "--new-password")
     a.ctl("user", "add", "bob:secret")
     a.ctl("put", "last", "archived")
     wait_for("the archive has all writes", lambda: "archived" in subprocess.run(
-        [program_path("keelctl"), "history", "last", f"--archive={archive}", f"--key-file={key}"], capture_output=True, text=True, check=False,
+        [program_path("keelctl"), "history", "last", f"--archive={archive}"], capture_output=True, text=True, check=False,
         env={**ENVIRONMENT, "KEELCTL_CONFIG": str(a.folder / "keelctl.conf")}).stdout, 120)
     a.kill()
-    key.write_text("3" * 64 + "\n" + "1" * 64)
-    keelctl("restore", archive, "--dry-run", f"--recovery-key={key}", fails="not the recovery key")
+    keelctl("restore", archive, "--dry-run", first_key, fails="another key")
     said = subprocess.run([program_path("keelctl"), "restore", archive, f"--to={revision}", "--replace", f"--recovery-key={recovery}", *site["b"].place],
                           env=ENVIRONMENT, capture_output=True, text=True, check=False)
     assert said.returncode == 0 and 'the password of "shop" changed' in said.stderr and 'the user "bob" changed' in said.stderr, said.stderr
     assert "root" not in said.stderr and "does not show all" not in said.stderr
-    site["c"].join(site["b"].invite(), fails="--archive-key-file=FILE")
 
 
 def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
     key, backup, b = site.folder / "key", site.folder / "backup.keel", site["b"]
     key.write_text("1" * 64)
-    flags = "--", f"--archive-key-file={key}", f"--encryption-key-file={key}"
+    flags = "--", f"--encryption-key-file={key}"
     a, = site.start("a", *flags)
-    b.join(a.invite(), fails="--archive-key-file=FILE --encryption-key-file=FILE")
+    b.join(a.invite(), fails="--encryption-key-file=FILE")
     b.join(a.invite(), *flags)
     a.ctl("snapshot", "save", backup, f"--key-file={key}")
     restore = backup, f"--key-file={key}"
-    site["c"].restore(*restore, fails="the next ones would not be")
     site["c"].restore(*restore, *flags)
-
-
-def test_a_plain_snapshot_of_a_cluster_with_encrypted_backups_is_restored_on_request(site):
-    key, backup = site.folder / "key", site.folder / "backup.keel"
-    key.write_text("1" * 64)
-    a, = site.start("a", "--", f"--archive-key-file={key}")
-    a.ctl("snapshot", "save", backup)
-    a.kill()
-    restore = backup, "--replace", f"--recovery-key={a.folder}/recovery.key"
-    site["b"].restore(*restore, fails="give an empty one, as --key-file=")
-    site["b"].restore(*restore, "--key-file=")
-    assert "--archive-key-file=" in (site["b"].folder / "keeld.flags").read_text()
 
 
 def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld):
@@ -184,7 +168,7 @@ def test_only_the_recovery_key_brings_the_ca_back(site):
     app, invitation = a.add_app("shop", "--prefix=shop/"), a.invite()
     keelctl("put", "shop/k", "v", **app)
     backup, key = site.folder / "backup.keel", shutil.move(a.folder / "recovery.key", site.folder)
-    a.ctl("snapshot", "save", backup)
+    a.ctl("snapshot", "save", backup, "--plain")
     stored = b"".join(path.read_bytes() for path in (a.folder / "data/wal").iterdir())
     assert b"shop/k" in stored and b"PRIVATE KEY" not in stored and invitation[-1][-32:].encode() not in stored
     drill, new = site["drill"], site["new"]
@@ -222,7 +206,7 @@ def test_a_second_restore_of_a_backup_repeats_no_revision(site):
     backup, revisions = site.folder / "backup.keel", []
     for name in ("first", "second", "of-restored", "of-restored-again"):
         if name in ("first", "of-restored"):
-            a.ctl("snapshot", "save", backup)
+            a.ctl("snapshot", "save", backup, "--plain")
         revisions += [put(a), put(a)]
         a.kill()
         a = site[name]
@@ -241,7 +225,7 @@ def test_a_new_ca_ends_the_certificates_of_the_old_one(site):
     keelctl("cert", f"--dir={new}", "--days=36500")
     earlier, backup, key = a.invite(), site.folder / "backup.keel", site.folder / "new.key"
     a.ctl("snapshot", "save", backup)
-    key.write_text("1" * 64)
+    a.ctl("cluster", "new-recovery-key", key)
     for ending, sources in ((".pem", (old, new)), (".key", (new,)), (".pem", (new,))):
         name = "ca" + ending
         for host in hosts + ([replica] if ending == ".pem" else []):

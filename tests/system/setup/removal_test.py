@@ -87,7 +87,7 @@ def test_a_token_works_for_its_number_of_joins_and_needs_no_command_line(site):
 def test_a_lock_out_lists_what_the_thief_has_left(site):
     a, _, thief = site.start("abc")
     (site.folder / "loot").mkdir()
-    thief.ctl("settings", "set", "archive", site.folder / "loot")
+    thief.ctl("settings", "set", "archive", site.folder / "loot", "--plain")
     thief.ctl("user", "add", "helper:secret")
     thief.ctl("user", "grant-role", "helper", "root")
     site["spy"].join(thief.invite(), "--read-replica")

@@ -62,6 +62,7 @@ inline constexpr std::string_view kCampaign = "/v3electionpb.Election/Campaign";
 inline constexpr std::string_view kObserve = "/v3electionpb.Election/Observe";
 inline constexpr std::string_view kResign = "/v3electionpb.Election/Resign";
 
+inline constexpr std::string_view kListArchive = "/keel.api.Console/ListArchive";
 inline constexpr std::string_view kGetCa = "/keel.api.Setup/GetCa";
 inline constexpr std::string_view kJoin = "/keel.api.Setup/Join";
 inline constexpr std::string_view kCertify = "/keel.api.Setup/Certify";

@@ -35,9 +35,12 @@ inline constexpr Flag kNoteFlag = {"note", 'm', FlagKind::kText, "",
                                    "the reason for the change, which the history shows"};
 inline constexpr size_t kNoteBytesMax = 1024;
 
-// The commands for backups and for the history have this flag.
+// The commands for backups and for the history have these flags.
+inline constexpr Flag kRecoveryKeyFlag = {
+    "recovery-key", 0, FlagKind::kText, "",
+    "the file with the cluster's recovery key; a member's host can do without it"};
 inline constexpr Flag kKeyFileFlag = {"key-file", 0, FlagKind::kText, "",
-                                      "the file with the encryption key"};
+                                      "the key of the backups of a cluster with its own flags"};
 
 // All commands write times in these ways.
 inline constexpr std::string_view kDurationDetails =

@@ -94,7 +94,7 @@ Status SnapshotSaver::NoteWrite(Status written) {
 
 Status SnapshotSaver::Begin(const etcdserverpb::SnapshotResponse& first) {
   if (backup::IsBoltFile(first.blob())) {
-    if (options_.key.empty()) return {};
+    if (!options_.keys.encrypts()) return {};
     return FailedPrecondition(
         "this server is etcd, and keelctl cannot encrypt its snapshots: remove --key-file");
   }
@@ -102,7 +102,7 @@ Status SnapshotSaver::Begin(const etcdserverpb::SnapshotResponse& first) {
       std::move(file_), backup::SnapshotWriter::Options{.cluster_id = first.header().cluster_id(),
                                                         .member_id = first.header().member_id(),
                                                         .saved_ms = options_.clock->WallMs(),
-                                                        .key = options_.key,
+                                                        .keys = options_.keys,
                                                         .has_thread = true});
   return {};
 }

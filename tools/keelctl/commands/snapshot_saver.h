@@ -22,7 +22,7 @@ namespace keel::ctl {
 class SnapshotSaver {
  public:
   struct Options {
-    std::string key;  // the key from the key file; empty: no encryption
+    backup::Keys keys;
     const Clock* clock = nullptr;
   };
   SnapshotSaver(std::unique_ptr<backup::ObjectWriter> file, Options options);

@@ -5,10 +5,11 @@
 #include "api/releases/records.h"
 #include "base/text.h"
 #include "base/timestamp.h"
-#include "keel/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/text/units.h"
+#include "tools/libkeel_archive/archive_with_keys.h"
 
 namespace keel::ctl {
 
@@ -32,11 +33,13 @@ Status HistoryAccess::Open() {
   const CallsOptions& options = context_->calls().options();
   client_ = MakeClientWithSession(options);
   if (!directory.empty()) {
-    KEEL_ASSIGN_OR_RETURN(
-        archive_, keel::OpenArchive(*client_, {.directory = directory,
-                                               .key_file = context_->flags().Text("key-file"),
-                                               .work_directory = work_directory_->directory(),
-                                               .on_progress = [this] { return CountRead(1); }}));
+    KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(*context_));
+    KEEL_ASSIGN_OR_RETURN(archive_,
+                          keel::OpenArchive(*client_,
+                                            {.directory = directory,
+                                             .work_directory = work_directory_->directory(),
+                                             .on_progress = [this] { return CountRead(1); }},
+                                            keys));
   }
   history_.emplace(client_->WithNote(options.note),
                    keel::HistoryOptions{.archive = archive_.get(),

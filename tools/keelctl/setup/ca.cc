@@ -58,6 +58,7 @@ Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key)
   api::SealedCa sealed;
   sealed.set_fingerprint(Sha256Of(ca.SerializeAsString()));
   sealed.set_signer_hash(HashOfSigner(contents));
+  sealed.set_proof_hash(Sha256Of(ProveRecoveryKey(recovery_key)));
   KEEL_ASSIGN_OR_RETURN(*sealed.mutable_salt(), RandomBytes(kSaltBytes));
   Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
   sealed.set_encrypted(cipher.Seal({.bytes = contents.SerializeAsString()}));
@@ -84,21 +85,28 @@ Result<api::SealedCa::Contents> UnsealCa(const std::string& stored,
       "to restore the data under a new CA");
 }
 
-Result<RecoveryFile> RecoveryFile::Read(const std::string& path) {
-  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
-  const std::vector<std::string> lines = Split(Trim(text), '\n');
-  const auto first = ParseKey(lines.front());
-  const auto last = ParseKey(lines.back());
-  if (lines.size() <= 2 && first.has_value() && last.has_value())
-    return RecoveryFile{.recovery_key = *first, .archive_key = lines.size() == 2 ? *last : ""};
-  return InvalidArgument(path +
-                         " is no recovery file: want a line of 64 hexadecimal digits (openssl rand "
-                         "-hex 32), and at most one more for the key of the archive");
+api::SealedCa ParseSealedCa(const std::string& stored) {
+  api::SealedCa sealed;
+  return sealed.ParseFromString(stored) ? sealed : api::SealedCa();
 }
 
-Status RecoveryFile::Write(const std::string& path) const {
-  return WriteFile(path, keel::Hex(recovery_key) + "\n" +
-                             (archive_key.empty() ? "" : keel::Hex(archive_key) + "\n"));
+Result<std::string> ReadRecoveryKey(const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
+  const std::string_view line = Trim(text);
+  // Half of the digits must not pass for the 32 bytes of another key.
+  if (auto key = ParseKey(line); key.has_value() && line.size() > kKeyBytes) return *std::move(key);
+  return InvalidArgument(path + " is no recovery key: want one line of 64 hexadecimal digits");
+}
+
+Result<std::string> CreateRecoveryKey(const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(std::string key, RandomBytes(kKeyBytes));
+  KEEL_RETURN_IF_ERROR(WriteFile(path, keel::Hex(key) + "\n"));
+  KEEL_RETURN_IF_ERROR(SyncDirectoryOf(path));
+  return key;
+}
+
+std::string ProveRecoveryKey(const std::string& recovery_key) {
+  return Hkdf(recovery_key, "keel recovery proof");
 }
 
 JoinToken JoinToken::Of(const api::CreateTokenResponse& created) {

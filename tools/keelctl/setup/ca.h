@@ -1,4 +1,4 @@
-// The CA of a cluster, its sealed form in backups, the recovery file, and the text of a join token.
+// The CA of a cluster, its sealed form in backups, the recovery key, and the text of a join token.
 // docs/design/cluster_setup.md has the threat model. Any thread may call these functions.
 #pragma once
 
@@ -23,14 +23,14 @@ namespace keel::ctl {
 [[nodiscard]] Result<api::SealedCa::Contents> UnsealCa(const std::string& stored,
                                                        const std::string& recovery_key);
 
-// The keys that an operator keeps away from the hosts, in one file with a line for each.
-struct RecoveryFile {
-  std::string recovery_key;
-  std::string archive_key = {};  // may be empty
+// Returns what `stored` says, or an empty message.
+[[nodiscard]] api::SealedCa ParseSealedCa(const std::string& stored);
 
-  [[nodiscard]] static Result<RecoveryFile> Read(const std::string& path);
-  Status Write(const std::string& path) const;
-};
+[[nodiscard]] Result<std::string> ReadRecoveryKey(const std::string& path);
+// Writes a random key, and returns it.
+[[nodiscard]] Result<std::string> CreateRecoveryKey(const std::string& path);
+// Returns a value that shows the possession of the key to keeld, and opens nothing.
+[[nodiscard]] std::string ProveRecoveryKey(const std::string& recovery_key);
 
 // The hash lets the host recognise the cluster, and the secret lets the cluster admit the host.
 struct JoinToken {

@@ -16,7 +16,8 @@ namespace keel {
 
 struct ArchiveOptions {
   std::string directory = {};  // keeld's --archive, or the archive of one cluster in it
-  std::string key_file = {};   // empty if the archive is not encrypted
+  // The cluster's recovery key, or its --archive-key-file; empty if the archive is not encrypted.
+  std::string key_file = {};
   // An existing directory for this reader alone. It gets a copy of the whole store, not encrypted,
   // until the reader is destroyed.
   std::string work_directory = {};

@@ -33,12 +33,12 @@ class ArchiveWorld {
     std::map<std::string, std::string> keys;
   };
 
-  ArchiveWorld(FileSystem* files, const std::string& directory, std::string key = {},
+  ArchiveWorld(FileSystem* files, const std::string& directory, const std::string& key = {},
                uint64_t cluster_id = kCluster)
-      : catalogue{.cluster_id = cluster_id, .family_id = kCluster, .key_id = KeyIdOf(key)},
+      : catalogue{.cluster_id = cluster_id, .family_id = kCluster, .key = Key{.bytes = key}.name()},
         place_({.files = files, .directory = directory}),
         folder_(FolderOfCluster(place_, cluster_id)),
-        key_(std::move(key)) {
+        keys_(Keys::OfKeyFile(key)) {
     KEEL_CHECK(place_.Prepare().ok() && folder_->Prepare().ok());
     BeginTimeline(cluster_id * 100);
   }
@@ -93,7 +93,7 @@ class ArchiveWorld {
                                 .written_ms = now_ms,
                                 .uptime_ms = now_ms},
                        .cluster_id = catalogue.cluster_id,
-                       .key = key_});
+                       .keys = keys_});
     while (!writer.Step().value()) continue;
     const BasePosition& at = writer.base().at;
     const ArchivePosition begin = BeginChain(
@@ -120,7 +120,7 @@ class ArchiveWorld {
         .catalogue = catalogue,
         .whole_until_ms = whole_until_ms,
         .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()}};
-    KEEL_CHECK(folder_->Put(NewestManifest(), EncodeManifest(manifest, key_)).ok());
+    KEEL_CHECK(folder_->Put(NewestManifest(), EncodeManifest(manifest, keys_)).ok());
     return manifest;
   }
   [[nodiscard]] std::string NewestManifest() const {
@@ -128,7 +128,7 @@ class ArchiveWorld {
   }
   void Remove(const std::string& path) { KEEL_CHECK(folder_->Remove({&path, 1}).ok()); }
 
-  [[nodiscard]] Result<Archive> Open() { return OpenArchive(&place_, {.key = key_}); }
+  [[nodiscard]] Result<Archive> Open() { return OpenArchive(&place_, {.keys = keys_}); }
   // Returns all that `archive verify` would complain of.
   [[nodiscard]] std::vector<std::string> Problems() {
     const Result<Archive> archive = Open();
@@ -182,7 +182,7 @@ class ArchiveWorld {
   void BeginRun(Run run) {
     writer_.emplace(SegmentWriter::Options{.folder = timeline_.get(),
                                            .cluster_id = catalogue.cluster_id,
-                                           .key = key_,
+                                           .keys = keys_,
                                            .whole_pieces = whole_pieces},
                     run);
     catalogue.runs.push_back(run);
@@ -200,7 +200,7 @@ class ArchiveWorld {
   DirectoryStore place_;
   const std::unique_ptr<ObjectStore> folder_;
   std::shared_ptr<ObjectStore> timeline_;
-  const std::string key_;
+  const Keys keys_;
   kv::StoreWorld world_;
   std::optional<SegmentWriter> writer_;
   std::vector<Moment> moments_;

@@ -47,9 +47,12 @@ inline Result<std::unique_ptr<SnapshotWriter>> CreateSnapshot(
 
 inline Status SaveChunks(FileSystem* files, const std::vector<std::string>& chunks,
                          const std::string& key = {}, bool has_thread = false) {
-  auto writer = CreateSnapshot(
-      files, kSnapshotPath,
-      {.cluster_id = 11, .member_id = 12, .saved_ms = 13, .key = key, .has_thread = has_thread});
+  auto writer = CreateSnapshot(files, kSnapshotPath,
+                               {.cluster_id = 11,
+                                .member_id = 12,
+                                .saved_ms = 13,
+                                .keys = Keys::OfKeyFile(key),
+                                .has_thread = has_thread});
   KEEL_RETURN_IF_ERROR(writer.status());
   for (const std::string& chunk : chunks) KEEL_RETURN_IF_ERROR((*writer)->AddChunk(chunk));
   return (*writer)->Complete();
@@ -71,9 +74,9 @@ inline std::string ReadBytes(FileSystem* files, const std::string& path) {
 }
 
 inline Result<SnapshotFindings> VerifyFile(FileSystem* files, const std::string& key = {}) {
-  KEEL_ASSIGN_OR_RETURN(
-      const auto source,
-      SnapshotFileReader::Open({.files = files, .path = kSnapshotPath, .key = key}));
+  KEEL_ASSIGN_OR_RETURN(const auto source,
+                        SnapshotFileReader::Open(
+                            {.files = files, .path = kSnapshotPath, .keys = Keys::OfKeyFile(key)}));
   return CheckSnapshot(source.get(), nullptr);
 }
 

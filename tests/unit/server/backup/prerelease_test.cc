@@ -105,7 +105,7 @@ TEST_F(PrereleaseTest, TheFilesOfAnArchiveAreRefused) {
   std::string manifest(magic::kArchiveManifest);
   AppendFixed32(&manifest, 1);
   AppendChecksum(&manifest);
-  ExpectRefused(DecodeManifest(manifest, "").status(), "it has a format");
+  ExpectRefused(DecodeManifest(manifest, {}).status(), "it has a format");
 }
 
 TEST_F(PrereleaseTest, APeerIsRefusedAtItsFirstFrame) {

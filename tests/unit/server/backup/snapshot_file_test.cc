@@ -67,8 +67,8 @@ TEST_F(SnapshotFileTest, SavedChunksBecomeAValidFile) {
     ASSERT_TRUE(found.ok()) << found.status();
     EXPECT_EQ(found->state, world_.store().state());
     EXPECT_EQ(found->leases, 1u);
-    const auto source =
-        SnapshotFileReader::Open({.files = &files_, .path = kSnapshotPath, .key = key});
+    const auto source = SnapshotFileReader::Open(
+        {.files = &files_, .path = kSnapshotPath, .keys = Keys::OfKeyFile(key)});
     ASSERT_TRUE(source.ok());
     const FileSummary& summary = (*source)->summary();
     EXPECT_EQ(summary.cluster_id, 11u);

@@ -7,25 +7,25 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
-#include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {
 
-Result<backup::Head> ChooseNamedHead(const CommandContext& context, const std::string& key) {
-  if (context.words().size() == 1) return ChooseHeadAt(context, context.words()[0], key);
+Result<backup::Head> ChooseNamedHead(const CommandContext& context, const backup::Keys& keys) {
+  if (context.words().size() == 1) return ChooseHeadAt(context, context.words()[0], keys);
   return InvalidArgument(std::string(context.command().name) +
                          " requires one argument: the address of the archive");
 }
 
 Result<backup::Archive> OpenNamedArchive(const CommandContext& context) {
-  KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
-  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseNamedHead(context, key));
-  KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, key));
+  KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
+  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseNamedHead(context, keys));
+  KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, keys));
   if (archive.catalogue().bases.empty())
     return NotFound(archive.folder->address() + " contains no base yet");
   for (const std::string& warning : archive.warnings)
@@ -148,7 +148,7 @@ ExitCode RunArchiveStatus(CommandContext& context) {
   backup::MarkLost(*lost, &archive->manifest.catalogue);
   const auto describe = [&] {
     return archive->folder->address() +
-           (archive->key.empty() ? "\n  not encrypted\n" : "\n  encrypted\n") +
+           (archive->catalogue().key.IsNone() ? "\n  not encrypted\n" : "\n  encrypted\n") +
            DescribeArchive(*archive);
   };
   return context.Print(
@@ -191,7 +191,7 @@ ExitCode RunArchiveDropFork(CommandContext& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "name the history to drop with --timeline; `archive status` lists them");
   }
-  const auto head = ChooseNamedHead(context, "");
+  const auto head = ChooseNamedHead(context, {});
   if (!head.ok()) return FailForArchive(context, head.status());
   if (head->histories->heads.size() > 1 && !context.flags().Switch("yes")) {
     const backup::TimeRecord& last = head->manifest->times;
@@ -211,7 +211,7 @@ ExitCode RunArchiveDropFork(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
-constexpr Flag kArchiveFlags[] = {kClusterIdFlag, kTimelineFlag, kKeyFileFlag};
+constexpr Flag kArchiveFlags[] = {kClusterIdFlag, kTimelineFlag, kRecoveryKeyFlag, kKeyFileFlag};
 constexpr std::string_view kArchiveVerifyDetails =
     "Reads everything that the archive's newest manifest promises. A gap that keeld has recorded "
     "is\n"
@@ -219,6 +219,7 @@ constexpr std::string_view kArchiveVerifyDetails =
 constexpr Flag kArchiveDropForkFlags[] = {
     kClusterIdFlag,
     kTimelineFlag,
+    kRecoveryKeyFlag,
     kKeyFileFlag,
     {"yes", 'y', FlagKind::kSwitch, "false", "drop the history without asking"},
 };

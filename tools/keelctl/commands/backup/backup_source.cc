@@ -12,7 +12,6 @@
 #include "server/backup/s3/address.h"
 #include "tools/etcd_import/etcd_restore.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
-#include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/text/go_text.h"
@@ -43,14 +42,6 @@ std::string DescribeGrowth(const backup::Archive& archive, std::span<const backu
 
 }  // namespace
 
-Result<std::string> BackupKeyOf(const CommandContext& context) {
-  if (context.flags().IsSet("key-file") || !context.flags().IsSet("recovery-key"))
-    return KeyOf(context);
-  KEEL_ASSIGN_OR_RETURN(const auto recovery,
-                        RecoveryFile::Read(context.flags().Text("recovery-key")));
-  return recovery.archive_key;
-}
-
 std::string BackupSource::Outcome::DescribeState() const {
   return "revision " + std::to_string(member.old_revision.value()) +
          (point.has_value() ? " of " + FormatTimestamp(point->at.time_ms) : "");
@@ -66,21 +57,21 @@ bool BackupSource::IsSnapshot() {
 Status BackupSource::Open() {
   is_of_etcd_ = restore::IsEtcdData(&files_, address_);
   if (is_of_etcd_ || IsSnapshot()) return OpenSnapshot();
-  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
-  KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
+  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, keys_, &heads_));
+  KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, keys_));
   return {};
 }
 
 Status BackupSource::OpenSnapshot() {
   if (is_of_etcd_) {
     // A directory may end with entries about which only the operator can decide.
-    if ((backup::IsUrl(address_) || !files_.List(address_).ok()) && key_.empty()) return {};
+    if ((backup::IsUrl(address_) || !files_.List(address_).ok()) && !keys_.encrypts()) return {};
     return InvalidArgument(
         "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file; `keelctl "
         "snapshot restore` takes a data directory too");
   }
   KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open(
-                                             {.files = &files_, .path = address_, .key = key_}));
+                                             {.files = &files_, .path = address_, .keys = keys_}));
   summary_ = file->summary();
   header_ = file->header();
   return {};
@@ -129,12 +120,12 @@ std::string BackupSource::DescribeEnd() const {
 
 Result<bool> BackupSource::HasGrown() const {
   std::vector<backup::Head> heads;
-  const Result<backup::Head> head = ChooseHeadAt(context_, address_, key_, &heads);
+  const Result<backup::Head> head = ChooseHeadAt(context_, address_, keys_, &heads);
   // A new leader, or a cluster that has gone on, can make the earlier choice fail.
   if (!heads.empty() && DescribeGrowth(*archive_, heads) != DescribeGrowth(*archive_, heads_))
     return true;
   KEEL_RETURN_IF_ERROR(head.status());
-  KEEL_ASSIGN_OR_RETURN(const backup::Archive now, backup::OpenHead(*head, key_));
+  KEEL_ASSIGN_OR_RETURN(const backup::Archive now, backup::OpenHead(*head, keys_));
   return DescribeGrowth(now, heads) != DescribeGrowth(*archive_, heads_);
 }
 
@@ -143,9 +134,9 @@ Result<std::string> BackupSource::Plan() {
   for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
   // A drill uses the key only to decrypt.
   if (!context_.flags().IsSet("recovery-key") || context_.flags().Switch("drill")) return text;
-  KEEL_ASSIGN_OR_RETURN(const RecoveryFile recovery,
-                        RecoveryFile::Read(context_.flags().Text("recovery-key")));
-  KEEL_RETURN_IF_ERROR(CheckRecoveryKey(recovery.recovery_key));
+  KEEL_ASSIGN_OR_RETURN(const std::string key,
+                        ReadRecoveryKey(context_.flags().Text("recovery-key")));
+  KEEL_RETURN_IF_ERROR(CheckRecoveryKey(key));
   return text;
 }
 
@@ -156,7 +147,7 @@ Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
   const auto file =
       archive_.has_value()
           ? backup::OpenBase(*archive_, *plan_.bases.front())
-          : backup::SnapshotFileReader::Open({.files = &files_, .path = address_, .key = key_});
+          : backup::SnapshotFileReader::Open({.files = &files_, .path = address_, .keys = keys_});
   const auto sealed = file.ok() ? restore::ReadSealedCa(file->get(), ShowRestoreProgress(&progress))
                                 : file.status();
   // A restore can use an older base.
@@ -241,7 +232,7 @@ Result<std::string> BackupSource::PlanArchive() {
 Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options) {
   options.files = &files_;
   options.snapshot = address_;
-  options.key = key_;
+  options.keys = keys_;
   Outcome outcome;
   if (is_of_etcd_) {
     KEEL_ASSIGN_OR_RETURN(

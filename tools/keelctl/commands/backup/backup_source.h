@@ -18,8 +18,8 @@ namespace keel::ctl {
 
 class BackupSource {
  public:
-  BackupSource(const CommandContext& context, std::string address, std::string key)
-      : context_(context), address_(std::move(address)), key_(std::move(key)) {}
+  BackupSource(const CommandContext& context, std::string address, backup::Keys keys)
+      : context_(context), address_(std::move(address)), keys_(std::move(keys)) {}
 
   // Finds the end of the backup. All other methods require it.
   Status Open();
@@ -59,7 +59,7 @@ class BackupSource {
 
   const CommandContext& context_;
   const std::string address_;
-  const std::string key_;
+  const backup::Keys keys_;
   SnapshotFiles files_{address_, &context_.terminal()};
   const net::SystemClock clock_;
   std::string sealed_ca_;
@@ -70,7 +70,5 @@ class BackupSource {
   std::optional<backup::Archive> archive_;
   restore::RestorePlan plan_;
 };
-
-[[nodiscard]] Result<std::string> BackupKeyOf(const CommandContext& context);
 
 }  // namespace keel::ctl

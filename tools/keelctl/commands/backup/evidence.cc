@@ -53,10 +53,10 @@ Status RefuseUnlessForced(const std::string& reason) {
 
 }  // namespace
 
-Evidence::Evidence(const CommandContext& context, RestoreSite site, std::string key)
+Evidence::Evidence(const CommandContext& context, RestoreSite site, backup::Keys keys)
     : context_(context),
       site_(std::move(site)),
-      key_(std::move(key)),
+      keys_(std::move(keys)),
       wishes_(ReadWishes(context.flags())) {}
 
 // ---- collecting ----
@@ -84,7 +84,7 @@ Status Evidence::OpenArchiveOnce(const std::string& address) {
   const auto is_same = [&address](const auto& one) { return backup::IsSameAddress(one, address); };
   if (address.empty() || std::ranges::any_of(tried_addresses_, is_same)) return {};
   tried_addresses_.push_back(address);
-  auto backup = std::make_unique<BackupSource>(context_, address, key_);
+  auto backup = std::make_unique<BackupSource>(context_, address, keys_);
   const Status opened = backup->Open();
   // The operator must choose at a fork, and among several clusters.
   if (opened.code() == Code::kInvalidArgument || opened.code() == Code::kCancelled) return opened;

@@ -32,7 +32,7 @@ class Evidence {
   // An idle cluster writes to its archive every 65 s, and may have to elect a leader first.
   static constexpr std::chrono::seconds kWatchTime{80};
 
-  Evidence(const CommandContext& context, RestoreSite site, std::string key);
+  Evidence(const CommandContext& context, RestoreSite site, backup::Keys keys);
 
   // Fails if this host's member must not be stopped, because its cluster may need it.
   Status CheckMayStop();
@@ -72,7 +72,7 @@ class Evidence {
 
   const CommandContext& context_;
   const RestoreSite site_;
-  const std::string key_;
+  const backup::Keys keys_;
   RestoreWishes wishes_;
   MemberProbe probe_{context_.settings().calls};
   std::optional<restore::StoppedMember> disk_;

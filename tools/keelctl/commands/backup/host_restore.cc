@@ -18,6 +18,7 @@
 #include "tools/keelctl/commands/backup/restorer.h"
 #include "tools/keelctl/commands/backup/running_members.h"
 #include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/go_text.h"
@@ -70,7 +71,7 @@ class HostRestore {
 
   Status Run() {
     if (flags_.IsSet("recovery-key")) {
-      KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(flags_.Text("recovery-key")));
+      KEEL_ASSIGN_OR_RETURN(recovery_, ReadRecoveryKey(flags_.Text("recovery-key")));
     }
     if (host_->HasData() && note_.unfinished == DescribeRequest(context_)) {
       context_.terminal().Note("finishing the interrupted restore of " + note_.state);
@@ -117,24 +118,25 @@ class HostRestore {
                                 "DIRECTORY and --address HOST:PORT");
     }
     KEEL_ASSIGN_OR_RETURN(RestoreSite site, SiteOf(*host_));
-    KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context_));
-    if (!is_drill_) KEEL_RETURN_IF_ERROR(Evidence(context_, site, key).CheckMayStop());
+    KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context_));
+    if (!is_drill_) KEEL_RETURN_IF_ERROR(Evidence(context_, site, keys).CheckMayStop());
     const bool was_running = host_->IsRunning();
-    const Status made = StopAndRestore(std::move(site), key);
+    const Status made = StopAndRestore(std::move(site), keys);
     if (!made.ok() && was_running) host_->StartAgain();
     return made;
   }
 
-  Status StopAndRestore(RestoreSite site, const std::string& key) {
+  Status StopAndRestore(RestoreSite site, const backup::Keys& keys) {
     KEEL_RETURN_IF_ERROR(host_->ChooseNewMember());
     // Nothing else listens at this address, unless it is that of a NAT or a name.
     if (host_->member().listen_host == host_->member().host)
       site.own_url = host_->member().client_url();
-    KEEL_RETURN_IF_ERROR(restorer_.emplace(context_, site, key).Choose());
+    KEEL_RETURN_IF_ERROR(restorer_.emplace(context_, site, keys).Choose());
     KEEL_RETURN_IF_ERROR(CheckMayFound());
     KEEL_ASSIGN_OR_RETURN(restore::RestoreOptions options, host_->BeginCluster(&cluster_));
     options.encryption_key = site.encryption_key;
     options.on_verified = [this](const OldCluster& old) { return Stage(old); };
+    options.choose_keys = [this](const OldCluster& old) { return ChooseKeys(old); };
     KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, restorer_->Restore(options));
     KEEL_RETURN_IF_ERROR(host_->Commit());
     PrintAdvice(context_,
@@ -185,8 +187,8 @@ class HostRestore {
       return member.ok() ? std::optional(*member) : std::nullopt;
     }
     const std::string newest = restorer_->sealed_ca();
-    KEEL_ASSIGN_OR_RETURN(const auto contents, UnsealCa(newest.empty() ? old.sealed_ca : newest,
-                                                        recovery_->recovery_key));
+    KEEL_ASSIGN_OR_RETURN(const auto contents,
+                          UnsealCa(newest.empty() ? old.sealed_ca : newest, *recovery_));
     if (has_ca && own->key() != contents.ca().key() && !flags_.IsSet("cluster-id")) {
       return FailedPrecondition(
           "this host has another CA than the backup. If you have replaced the CA since, leave out "
@@ -196,6 +198,17 @@ class HostRestore {
     ca = contents.ca();
     return std::optional<net::tls::KeyPair>(
         {contents.signer().certificate(), contents.signer().key()});
+  }
+
+  // A cluster without a sealed CA gets a recovery key of its own after its start. Requires Stage().
+  Result<restore::MemberKeys> ChooseKeys(const OldCluster& old) const {
+    if (is_drill_) return restore::MemberKeys();
+    if (recovery_.has_value()) return MakeSuccessorKeys(cluster_.keys.ca, *recovery_);
+    if (host_->keys().ReadCa().value_or(api::Ca()).key() != cluster_.keys.ca.key())
+      return restore::MemberKeys();
+    // Without its file, the member says that it lacks the key, and archives nothing.
+    return InheritKeys(ReadHostKeys(host_->PathOf(".")).value_or(restore::MemberKeys()),
+                       old.sealed_ca);
   }
 
   Status Stage(const OldCluster& old) {
@@ -225,7 +238,7 @@ class HostRestore {
   const FlagValues& flags_ = context_.flags();
   const bool is_drill_ = flags_.Switch("drill");
   const RestoreNote note_ = host_->ReadRestoreNote();  // of an earlier restore
-  std::optional<RecoveryFile> recovery_;
+  std::optional<std::string> recovery_;
   std::optional<Restorer> restorer_;
   Host::Cluster cluster_;
   std::string about_ca_;
@@ -246,8 +259,8 @@ Status ShowPlanForHost(const CommandContext& context) {
   if (site.encryption_key.empty()) {
     KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
   }
-  KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context));
-  return Restorer(context, std::move(site), key).ShowPlan();
+  KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
+  return Restorer(context, std::move(site), keys).ShowPlan();
 }
 
 }  // namespace keel::ctl

@@ -1,23 +1,14 @@
-// Reads the encryption keys that flags name: for backups, and for a data directory.
+// Reads the encryption key of a data directory that flags name.
 #pragma once
 
 #include <string>
 
-#include "base/crypto/crypt.h"
 #include "base/fs/posix_file_system.h"
 #include "server/storage/encryption/master_key.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
-
-// Returns an empty string if the flag is not set.
-[[nodiscard]] inline Result<std::string> KeyOf(const CommandContext& context) {
-  const std::string& path = context.flags().Text("key-file");
-  if (path.empty()) return std::string();
-  PosixFileSystem files;
-  return ReadKeyFile(&files, path);
-}
 
 inline constexpr Flag kMemberKeyFileFlag = {"encryption-key-file", 0, FlagKind::kText, "",
                                             "the key of an encrypted data directory, as for keeld"};

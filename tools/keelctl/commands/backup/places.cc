@@ -103,15 +103,15 @@ std::string TemporaryDirectory() {
 }
 
 Result<backup::Head> ChooseHeadAt(const CommandContext& context, const std::string& address,
-                                  const std::string& key, std::vector<backup::Head>* all) {
+                                  const backup::Keys& keys, std::vector<backup::Head>* all) {
   const std::string& timeline = context.flags().Text("timeline");
   const backup::ArchiveChoice choice{.cluster = context.flags().Text("cluster-id"),
                                      .timeline = timeline == kDiskTimeline ? "" : timeline};
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(address, LocalEnvironment()));
-  auto heads = backup::ListHeads(place.get(), key);
+  auto heads = backup::ListHeads(place.get(), keys);
   // The damage may be in the folder of another cluster.
   if (heads.status().code() == Code::kDataLoss && !choice.cluster.empty())
-    heads = backup::ListHeads(place.get(), key, choice.cluster);
+    heads = backup::ListHeads(place.get(), keys, choice.cluster);
   KEEL_RETURN_IF_ERROR(heads.status());
   if (all != nullptr) *all = *heads;
   return backup::ChooseHead(*heads, *place, choice);

@@ -28,7 +28,8 @@ inline constexpr char kDiskTimeline[] = "disk";
 // Chooses one history of the archive at the address, with the help of --cluster-id and --timeline.
 // `all` gets every history there; it may be null.
 [[nodiscard]] Result<backup::Head> ChooseHeadAt(const CommandContext& context,
-                                                const std::string& address, const std::string& key,
+                                                const std::string& address,
+                                                const backup::Keys& keys,
                                                 std::vector<backup::Head>* all = nullptr);
 
 // Returns a directory for large temporary files.

@@ -12,6 +12,7 @@
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -38,11 +39,10 @@ Status CheckRestoreFlags(const CommandContext& context) {
   KEEL_RETURN_IF_ERROR(CheckPurpose(context));
   const bool makes_directory = flags.IsSet("data-dir");
   const auto other_flags =
-      makes_directory
-          ? std::vector<std::string>{"address", "dir",           "peer-port",   "listen",
-                                     "timeout", "cert-validity", "recovery-key"}
-          : std::vector<std::string>{"initial-cluster", "initial-cluster-token",
-                                     "encryption-key-file", "encryption-key-command"};
+      makes_directory ? std::vector<std::string>{"address", "dir",     "peer-port",
+                                                 "listen",  "timeout", "cert-validity"}
+                      : std::vector<std::string>{"initial-cluster", "initial-cluster-token",
+                                                 "encryption-key-file", "encryption-key-command"};
   for (const std::string& flag : other_flags) {
     if (!flags.IsSet(flag) || flags.Switch("dry-run")) continue;
     return InvalidArgument("--" + flag +
@@ -105,8 +105,8 @@ Status RestoreDirectory(CommandContext& context) {
   const FlagValues& flags = context.flags();
   RestoreSite site{.data_dir = flags.Text("data-dir")};
   KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
-  KEEL_ASSIGN_OR_RETURN(const std::string key, BackupKeyOf(context));
-  Restorer restorer(context, site, key);
+  KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
+  Restorer restorer(context, site, keys);
   if (flags.Switch("dry-run")) return restorer.ShowPlan();
   KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(site.data_dir));
   restore::RestoreOptions options{.name = flags.Text("name"),
@@ -165,8 +165,7 @@ constexpr Flag kRestoreSourceFlags[] = {
 };
 constexpr Flag kRestoreTargetFlags[] = {
     kCertValidityFlag,
-    {"recovery-key", 0, FlagKind::kText, "",
-     "the recovery file, which may have the backup's key too; with it, clients keep their trust"},
+    kRecoveryKeyFlag,
     {"data-dir", 0, FlagKind::kText, "",
      "only create this data directory, for a keeld that you start with your own flags"},
     {"initial-cluster", 0, FlagKind::kText, "", "with --data-dir: the flag that all members have"},

@@ -32,8 +32,8 @@ Status CheckWasInCharge(const restore::RestoreOptions::OldCluster& old) {
 
 }  // namespace
 
-Restorer::Restorer(const CommandContext& context, RestoreSite site, const std::string& key)
-    : context_(context), key_(key), evidence_(context, std::move(site), key) {}
+Restorer::Restorer(const CommandContext& context, RestoreSite site, const backup::Keys& keys)
+    : context_(context), keys_(keys), evidence_(context, std::move(site), keys) {}
 
 void Restorer::Print(const std::string& text) const {
   if (context_.settings().style.format != Format::kJson) return context_.Out(text);
@@ -59,7 +59,7 @@ Result<std::string> Restorer::Announce(const RestoreSource& source) const {
 }
 
 Status Restorer::ChooseForDrill() {
-  BackupSource& backup = drill_backup_.emplace(context_, context_.words().front(), key_);
+  BackupSource& backup = drill_backup_.emplace(context_, context_.words().front(), keys_);
   KEEL_RETURN_IF_ERROR(backup.Open());
   chosen_ = backup.Describe();
   KEEL_ASSIGN_OR_RETURN(const std::string plan, backup.Plan());

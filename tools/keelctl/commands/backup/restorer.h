@@ -12,7 +12,7 @@ namespace keel::ctl {
 
 class Restorer {
  public:
-  Restorer(const CommandContext& context, RestoreSite site, const std::string& key);
+  Restorer(const CommandContext& context, RestoreSite site, const backup::Keys& keys);
 
   // Prints the evidence, and what a restore would do. It changes nothing.
   Status ShowPlan();
@@ -40,7 +40,7 @@ class Restorer {
 
   const CommandContext& context_;
   const bool is_drill_ = context_.flags().Switch("drill");
-  const std::string key_;
+  const backup::Keys keys_;
   Evidence evidence_;
   std::optional<BackupSource> drill_backup_;
   RestoreSource chosen_;

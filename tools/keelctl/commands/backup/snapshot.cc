@@ -22,10 +22,12 @@
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/backup/places.h"
+#include "tools/keelctl/commands/backup/snapshot_keys.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/commands/snapshot_saver.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -72,10 +74,10 @@ Result<std::string> FindCurrentMember(CommandContext& context) {
 
 ExitCode SaveDataDirectory(CommandContext& context) {
   const std::string& path = context.words()[0];
-  const auto key = KeyOf(context);
-  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
   const auto member_key = MemberKeyOf(context);
   if (!member_key.ok()) return context.Fail(ExitCode::kIo, member_key.status().message());
+  const auto keys = ChooseKeysOfDirectory(context, *member_key);
+  if (!keys.ok()) return context.Fail(ExitCode::kIo, keys.status().message());
   const net::SystemClock clock;
   const auto member = restore::SaveStoppedMember(
       {.clock = &clock,
@@ -84,7 +86,7 @@ ExitCode SaveDataDirectory(CommandContext& context) {
        .scratch_parent =
            IsStream(path) || backup::IsUrl(path) ? TemporaryDirectory() : DirectoryOf(path)},
       {.create_file = [&] { return CreateSnapshotFile(path); },
-       .key = *key,
+       .keys = *keys,
        .accepts_damage = context.flags().Switch("accept-damage"),
        .on_progress =
            [] {
@@ -117,12 +119,14 @@ ExitCode RunSnapshotSave(CommandContext& context) {
   const std::string& path = context.words()[0];
   const auto rate = ParseBytes(context.flags().Text("rate"));
   if (!rate.ok()) return context.Fail(ExitCode::kBadFeature, rate.status().message());
-  const auto key = KeyOf(context);
-  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
+  const auto keys = ChooseKeysOfCluster(context);
+  if (!keys.ok())
+    return NeverSent(keys.status()) ? context.Fail(keys.status())
+                                    : context.Fail(ExitCode::kIo, keys.status().message());
   net::SystemClock clock;
   auto file = CreateSnapshotFile(path);
   if (!file.ok()) return context.Fail(ExitCode::kIo, file.status().message());
-  SnapshotSaver saving(*std::move(file), {.key = *key, .clock = &clock});
+  SnapshotSaver saving(*std::move(file), {.keys = *keys, .clock = &clock});
   CallsOptions options = context.calls().options();
   if (context.endpoints().size() > 1) {
     const Result<std::string> endpoint = FindCurrentMember(context);
@@ -168,8 +172,8 @@ struct CheckedSnapshot {
 };
 
 // Files of etcd are never encrypted, so anybody could have put one in the place of a snapshot.
-Status RefuseKeyForEtcd(const std::string& path, const std::string& key) {
-  return OpenCipher({.file = path, .key = key, .is_encrypted = false}).status();
+Status RefuseKeyForEtcd(const std::string& path, const backup::Keys& keys) {
+  return keys.OpenCipher(path, {}).status();
 }
 
 Result<CheckedSnapshot> CheckEtcdSnapshot(const backup::EtcdDatabase::Options& options) {
@@ -206,13 +210,13 @@ uint32_t ShortHash(const std::string& sum) {
 Result<CheckedSnapshot> CheckSnapshot(CommandContext& context, const std::string& path,
                                       bool requires_sum) {
   SnapshotFiles files(path, &context.terminal());
-  KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
+  KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
   if (backup::EtcdDatabase::Recognises(&files, path)) {
-    KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(path, key));
+    KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(path, keys));
     return CheckEtcdSnapshot({.files = &files, .path = path, .requires_sum = requires_sum});
   }
   KEEL_ASSIGN_OR_RETURN(
-      auto source, backup::SnapshotFileReader::Open({.files = &files, .path = path, .key = key}));
+      auto source, backup::SnapshotFileReader::Open({.files = &files, .path = path, .keys = keys}));
   Progress progress(&context.terminal(), ProgressInBytes("verified"));
   progress.SetTotal(source->summary().file_bytes);
   auto found = backup::CheckSnapshot(source.get(), [&](const std::string& /*chunk*/) {
@@ -292,7 +296,7 @@ std::string Findings(const CheckedSnapshot& snapshot) {
 Result<restore::Restored> RestoreAny(CommandContext& context,
                                      const restore::RestoreOptions& member) {
   if (!restore::IsEtcdData(member.files, member.snapshot)) return restore::Restore(member);
-  KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(member.snapshot, member.key));
+  KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(member.snapshot, member.keys));
   const FlagValues& flags = context.flags();
   restore::EtcdRestoreOptions options{.member = member,
                                       .skips_hash_check = flags.Switch("skip-hash-check"),
@@ -341,8 +345,8 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
   const int64_t bump = flags.Integer("bump-revision");
   if (bump < 0 || bump > kBumpRevisionMax)
     return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
-  const auto key = KeyOf(context);
-  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
+  const auto keys = KeysOf(context);
+  if (!keys.ok()) return context.Fail(ExitCode::kIo, keys.status().message());
   SnapshotFiles files(context.words()[0], &context.terminal());
   net::SystemClock clock;
   const Result<std::string> initial_cluster = InitialClusterOf(context);
@@ -350,7 +354,7 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
   restore::RestoreOptions options{.files = &files,
                                   .clock = &clock,
                                   .snapshot = context.words()[0],
-                                  .key = *key,
+                                  .keys = *keys,
                                   .name = flags.Text("name"),
                                   .data_dir = flags.Text("data-dir"),
                                   .initial_cluster = *initial_cluster,
@@ -374,7 +378,9 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
 constexpr Flag kSnapshotSaveFlags[] = {
     {"rate", 0, FlagKind::kText, "64MB",
      "the highest transfer rate per second, before compression (0: no limit)"},
+    kRecoveryKeyFlag,
     kKeyFileFlag,
+    {"plain", 0, FlagKind::kSwitch, "false", "do not encrypt the file"},
     {"data-dir", 0, FlagKind::kText, "", "read this data directory of a stopped member instead"},
     kMemberKeyFileFlag,
     kMemberKeyCommandFlag,
@@ -384,11 +390,12 @@ constexpr Flag kSnapshotSaveFlags[] = {
 constexpr std::string_view kSnapshotSaveDetails =
     "The file has Keel's format, which etcd cannot read; for etcd's, run etcdctl snapshot save.\n"
     "The file is compressed. It gets its name only when it is complete, synced and verified.\n"
+    "In a cluster of `cluster init` it is encrypted, unless the archive is plain or with --plain.\n"
     "It may be s3://BUCKET/NAME, a FIFO, or - for standard output. Of several endpoints, the\n"
     "first one that is up to date is used.\n"
     "Without a majority, stop the member and use --data-dir: that also saves the writes which are\n"
     "only in its log.\n";
-constexpr Flag kSnapshotFileFlags[] = {kKeyFileFlag};
+constexpr Flag kSnapshotFileFlags[] = {kRecoveryKeyFlag, kKeyFileFlag};
 constexpr Flag kSnapshotRestoreFlags[] = {
     {"name", 0, FlagKind::kText, "default", "the member's name"},
     {"data-dir", 0, FlagKind::kText, "", "the directory to create (default: NAME.keel)"},
@@ -402,6 +409,7 @@ constexpr Flag kSnapshotRestoreFlags[] = {
      "how much to add to the snapshot's revision, so that revisions never repeat"},
     {"mark-compacted", 0, FlagKind::kSwitch, "true",
      "mark the old history as compacted, so that clients do not read it"},
+    kRecoveryKeyFlag,
     kKeyFileFlag,
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
      "accept a database file of etcd that has no checksum"},

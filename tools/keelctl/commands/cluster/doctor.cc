@@ -81,6 +81,14 @@ void CheckSealedCa(Calls& calls, const SurveyedMember& member, std::vector<Findi
   if (member.metrics.ValueOr("keel_own_ca", 0) == 0) return;
   const auto ca =
       calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
+  if (ca.ok() && ca->lacks_backup_key()) {
+    findings->push_back({.severity = Finding::Severity::kWarning,
+                         .name = "no-backup-key",
+                         .what = "member " + member.name() + " lacks the key of the backups",
+                         .meaning = "while it leads, nothing is written to an encrypted archive",
+                         .advice = "start a member that has the key, or run `keelctl cluster init "
+                                   "--recovery-key FILE` on a member's host"});
+  }
   if (!ca.ok() || ca->is_sealed()) return;
   findings->push_back({.severity = Finding::Severity::kWarning,
                        .name = "ca-not-in-backups",

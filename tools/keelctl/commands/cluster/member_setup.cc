@@ -50,7 +50,7 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
     if (each.metrics.ValueOr("keel_recovery_key_on_host", 0) != 0) {
       warn({.name = "recovery-key-on-host",
             .what = "recovery.key is still on the host of " + each.name(),
-            .meaning = "if the host is lost, a restored cluster cannot keep its clients",
+            .meaning = "if the host is lost or stolen, so is the key that opens the backups",
             .advice = "move the file to a safe place away from these hosts"});
     }
     if (each.metrics.ValueOr("keel_archive_in_data_dir", 0) != 0) {

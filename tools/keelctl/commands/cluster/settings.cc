@@ -8,6 +8,8 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
+#include "tools/keelctl/setup/backup_keys.h"
+#include "tools/keelctl/setup/ca.h"
 
 namespace keel::ctl {
 namespace {
@@ -53,6 +55,14 @@ ExitCode RunSettingsList(CommandContext& context) {
                       {.is_idempotent = true});
 }
 
+// Hosts that were removed before the archive began may have the current key, so it gets a new one.
+Status ShowRecoveryKey(CommandContext& context, api::SetSettingRequest* request) {
+  KEEL_ASSIGN_OR_RETURN(const std::string key,
+                        ReadKeptRecoveryKey(context, context.flags().Text("recovery-key")));
+  request->set_recovery_proof(ProveRecoveryKey(key));
+  return ChangeBackupKey(context.calls(), key);
+}
+
 ExitCode RunSettingsSet(CommandContext& context) {
   if (context.words().size() != 2) {
     return context.Fail(
@@ -70,9 +80,17 @@ ExitCode RunSettingsSet(CommandContext& context) {
                             " bytes would leave almost no kept history: add a unit, "
                             "as in 256MiB, or write 1KiB if you want so little");
   }
+  request.set_is_plain(context.flags().Switch("plain"));
+  const bool has_key = context.flags().IsSet("recovery-key");
+  if (request.name() == "archive" ? has_key && request.is_plain() : has_key || request.is_plain()) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "only the setting archive takes --recovery-key or --plain, and not both");
+  }
   Limits limits;
   if (request.name() == "archive") {
     if (const Status led = context.calls().AwaitLeader(); !led.ok()) return context.Fail(led);
+    if (const Status shown = has_key ? ShowRecoveryKey(context, &request) : Status(); !shown.ok())
+      return context.Fail(shown);
     limits.timeout_us =
         std::max(kArchiveProbeTimeoutUs, context.calls().options().command_timeout_us);
   }
@@ -93,7 +111,13 @@ constexpr std::string_view kSettingsListDetails =
     "answers.\n";
 constexpr std::string_view kSettingsSetDetails =
     "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
-    "that address. Lowering archive-retention or max-kept-history-bytes deletes older data.\n";
+    "that address. A cluster of `cluster init` needs --recovery-key or --plain for that.\n"
+    "Lowering archive-retention or max-kept-history-bytes deletes older data.\n";
+constexpr Flag kSettingsSetFlags[] = {
+    {"recovery-key", 0, FlagKind::kText, "",
+     "for archive: the file with the recovery key, which must be kept outside /etc/keel"},
+    {"plain", 0, FlagKind::kSwitch, "false", "for archive: do not encrypt the backups"},
+};
 constexpr std::string_view kSettingsResetDetails =
     "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
     "backups.\n";
@@ -103,7 +127,7 @@ const Registration kSettingsCommands(
     {{"settings list", "", "Lists the settings of the cluster", RunSettingsList,
       kSettingsListDetails},
      {"settings set", "<name> <value>", "Changes a setting on all members, without a restart",
-      RunSettingsSet, kSettingsSetDetails},
+      RunSettingsSet, kSettingsSetDetails, kSettingsSetFlags},
      {"settings reset", "<name>", "Returns a setting to its default", RunSettingsReset,
       kSettingsResetDetails}},
     "The archive, compaction, quota and limits of requests");

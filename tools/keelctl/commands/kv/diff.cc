@@ -48,6 +48,7 @@ constexpr Flag kDiffFlags[] = {
     {"from", 0, FlagKind::kText, "", "the first moment"},
     {"to", 0, FlagKind::kText, "now", "the second moment"},
     kOlderArchiveFlag,
+    kRecoveryKeyFlag,
     kKeyFileFlag,
 };
 

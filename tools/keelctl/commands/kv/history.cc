@@ -225,6 +225,7 @@ constexpr Flag kHistoryFlags[] = {
     {"limit", 0, FlagKind::kInteger, "0", "show at most this many changes (0: all)"},
     {"keys-only", 0, FlagKind::kSwitch, "false", "leave out the values"},
     kOlderArchiveFlag,
+    kRecoveryKeyFlag,
     kKeyFileFlag,
 };
 constexpr std::string_view kHistoryDetails =

@@ -296,6 +296,7 @@ constexpr Flag kUndoFlags[] = {
      "overwrite the later changes of the keys that the undo restores or deletes"},
     {"leases", 0, FlagKind::kSwitch, "false", "also create and delete keys with leases"},
     kOlderArchiveFlag,
+    kRecoveryKeyFlag,
     kKeyFileFlag,
 };
 constexpr std::string_view kUndoDetails =

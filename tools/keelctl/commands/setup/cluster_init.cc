@@ -10,6 +10,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/standby/copier.h"
@@ -20,17 +21,12 @@ namespace {
 
 class ClusterInit {
  public:
-  ClusterInit(const CommandContext& context, Host* host, bool is_restored)
-      : context_(context), host_(host), is_restored_(is_restored) {}
-
-  Status ReadRecoveryKey() {
-    // A drill uses the key only to decrypt.
-    if (!flags_.IsSet("recovery-key") || (is_restored_ && flags_.Switch("drill"))) return {};
-    KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(flags_.Text("recovery-key")));
-    return {};
-  }
+  ClusterInit(const CommandContext& context, Host* host) : context_(context), host_(host) {}
 
   Status Start() {
+    if (flags_.IsSet("recovery-key")) {
+      KEEL_ASSIGN_OR_RETURN(recovery_, ReadRecoveryKey(flags_.Text("recovery-key")));
+    }
     KEEL_RETURN_IF_ERROR(host_->ChooseMember(nullptr));
     if (host_->HasData())
       context_.terminal().Note("this host is already a member, and keeps its data");
@@ -44,10 +40,11 @@ class ClusterInit {
     KEEL_RETURN_IF_ERROR(host_->keys().IsReplica() ? host_->RenewCertificate() : SaveSealedCa());
     PrintAdvice(context_, host_->DescribeUse() + "\n");
     if (files_.Exists(key_path_).value_or(false)) {
-      PrintAdvice(context_,
-                  "Move the recovery key " + key_path_ +
-                      " to a safe place away from these hosts.\n"
-                      "With it, a cluster that is restored from a backup keeps its clients.\n\n");
+      PrintAdvice(
+          context_,
+          "Move the recovery key " + key_path_ +
+              " to a safe place away from these hosts.\n"
+              "It is all that you must keep: after a disaster, only it opens the backups.\n\n");
     }
     return Invite();
   }
@@ -58,16 +55,12 @@ class ClusterInit {
     KEEL_ASSIGN_OR_RETURN(const auto list, host_->calls().Any<pb::MemberListResponse>(
                                                method::kMemberList, pb::MemberListRequest(),
                                                {.is_idempotent = true}));
-    const bool only_seals = has_had_data_ && recovery_.has_value() && !is_restored_;
+    const bool only_seals = has_had_data_ && recovery_.has_value();
     if (list.members_size() > 1 || only_seals) {
       PrintAdvice(context_, "To add a host: keelctl token create\n");
       return {};
     }
     KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {.joins = 2}));
-    if (const std::string key = host_->FlagValue("archive-key-file"); !key.empty()) {
-      PrintAdvice(context_,
-                  "First copy " + key + " to each host, and add: -- --archive-key-file=FILE\n");
-    }
     if (flags_.IsSet("dir")) {
       PrintAdvice(
           context_,
@@ -110,79 +103,70 @@ class ClusterInit {
   }
 
   // Nobody must take it for the current key, but older backups may need it.
-  Status SetOldKeyAside() {
-    const Result<RecoveryFile> old = RecoveryFile::Read(key_path_);
-    if (!old.ok() || old->recovery_key == recovery_->recovery_key) return {};
+  Status SetOldKeyAside(const api::SealedCa& current) {
+    const Result<std::string> old = ReadRecoveryKey(key_path_);
+    if (old.status().code() == Code::kNotFound ||
+        (old.ok() && CheckRecoveryKey(current, *old).ok()))
+      return {};
     const std::string aside = key_path_ + ".until-" + FormatTimestamp(clock_.WallMs());
     PrintAdvice(context_, "The key of older backups is now in " + aside + ".\n");
     return files_.Rename({.from = key_path_, .to = aside});
   }
 
-  // The file is then all that a restore needs besides the backup.
-  Status AddArchiveKey(const std::string& path) {
-    const std::string key_file = host_->FlagValue("archive-key-file");
-    if (key_file.empty()) return {};
-    KEEL_ASSIGN_OR_RETURN(const std::string key, ReadKeyFile(&files_, key_file));
-    if (recovery_->archive_key == key) return {};
-    // Older backups may still need another key.
-    if (recovery_->archive_key.empty() &&
-        RecoveryFile{recovery_->recovery_key, key}.Write(path).ok()) {
-      PrintAdvice(context_, path + " now also has the key of the backups.\n");
-    } else {
-      context_.terminal().Note("warning: put the key from " + key_file +
-                               " into the second line of " + path);
-    }
-    return {};
-  }
-
   // keeld never sees the recovery key.
   Status SaveSealedCa() {
     Calls& calls = host_->calls();
+    KEEL_ASSIGN_OR_RETURN(api::SealedCa sealed, FetchSealedCa(calls));
     KEEL_ASSIGN_OR_RETURN(const auto now,
                           calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()));
-    if (recovery_.has_value()) {
-      PrintAdvice(context_,
-                  "The recovery key of new backups is " + flags_.Text("recovery-key") + ".\n");
-      KEEL_RETURN_IF_ERROR(SetOldKeyAside());
-    } else {
-      if (now.is_sealed()) return {};
-      KEEL_ASSIGN_OR_RETURN(const bool has_key, files_.Exists(key_path_));
-      if (!has_key) {
-        KEEL_ASSIGN_OR_RETURN(const std::string key, RandomBytes(kKeyBytes));
-        KEEL_RETURN_IF_ERROR(RecoveryFile{key}.Write(key_path_));
+    const bool is_first = !now.is_sealed() && sealed.encrypted().empty();
+    std::optional<std::string> key = recovery_;
+    if (key.has_value() && !is_first) KEEL_RETURN_IF_ERROR(CheckRecoveryKey(sealed, *key));
+    if (is_first ? key != ReadRecoveryKey(key_path_).value_or("") : !sealed.encrypted().empty())
+      KEEL_RETURN_IF_ERROR(SetOldKeyAside(sealed));
+    if (!key.has_value() && is_first) {
+      KEEL_ASSIGN_OR_RETURN(key, CreateRecoveryKey(key_path_));
+    } else if (!key.has_value()) {
+      if (now.is_sealed() && !now.lacks_backup_key()) return {};
+      const Result<std::string> left = ReadRecoveryKey(key_path_);
+      if (!left.ok()) {
+        context_.terminal().Note(
+            std::string("warning: ") +
+            (now.is_sealed() ? "this member lacks the key of the backups"
+                             : "new backups lack this CA") +
+            ": if `keelctl doctor` says so too, run `keelctl cluster init --recovery-key FILE`");
+        return {};
       }
-      KEEL_ASSIGN_OR_RETURN(recovery_, RecoveryFile::Read(key_path_));
+      key = *left;
     }
-    KEEL_RETURN_IF_ERROR(
-        AddArchiveKey(flags_.IsSet("recovery-key") ? flags_.Text("recovery-key") : key_path_));
-    KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host_->keys().ReadCa());
-    // Older backups can replace this cluster only while it keeps their signer. After a restore, the
-    // signer has vouched for this host, and must not outlive it.
-    if (now.is_sealed() && !is_restored_ && UnsealCa(now.sealed_ca(), recovery_->recovery_key).ok())
-      return {};
-    api::SaveCaRequest request;
-    KEEL_ASSIGN_OR_RETURN(*request.mutable_sealed(), SealCa(ca, recovery_->recovery_key));
-    return calls.Any<api::SaveCaResponse>(method::kSaveCa, request, {.is_idempotent = true})
-        .status();
+    // Older backups can replace this cluster only while it keeps their signer.
+    if (!now.is_sealed()) {
+      const uint64_t serial = sealed.serial();
+      KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host_->keys().ReadCa());
+      KEEL_ASSIGN_OR_RETURN(sealed, SealCa(ca, *key));
+      sealed.set_serial(serial);
+    }
+    KEEL_RETURN_IF_ERROR(SaveWithNewKey(calls, sealed, *key).status());
+    if (!is_first)
+      PrintAdvice(context_, "The backups have a new key from the same recovery key.\n");
+    return {};
   }
 
   const CommandContext& context_;
   Host* const host_;
-  const bool is_restored_;
   const bool has_had_data_ = host_->HasData();
   const FlagValues& flags_ = context_.flags();
   const std::string key_path_ = host_->PathOf("recovery.key");
   PosixFileSystem files_;
   const net::SystemClock clock_;
-  std::optional<RecoveryFile> recovery_;
+  std::optional<std::string> recovery_;  // never that of a restore, which has chosen its keys
 };
 
 Status InitCluster(CommandContext& context) {
   if (context.arguments().before_dashes != 0)
     return InvalidArgument("cluster init takes no arguments: give the address as --address HOST");
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
-  ClusterInit init(context, host.get(), /*is_restored=*/false);
-  KEEL_RETURN_IF_ERROR(init.ReadRecoveryKey());
+  ClusterInit init(context, host.get());
   KEEL_RETURN_IF_ERROR(init.Start());
   return init.Finish();
 }
@@ -192,13 +176,14 @@ ExitCode RunClusterInit(CommandContext& context) { return RunSetupCommand(contex
 constexpr Flag kCaFlags[] = {
     kCertValidityFlag,
     {"recovery-key", 0, FlagKind::kText, "",
-     "a file with the key that seals the CA in backups; by default a new key is made"},
+     "the file with the cluster's recovery key; a new cluster makes one by default"},
 };
 const std::vector<Flag> kClusterInitFlags = JoinFlags({kHostFlags, kCaFlags});
 constexpr std::string_view kClusterInitDetails =
     "Makes the CA, installs and starts the service, switches on logins, writes your profile, and\n"
     "prints the command for the other hosts, unless one has joined. You can repeat it: it starts\n"
     "the member, finishes what is missing, and never replaces data. Flags after -- go to keeld.\n"
+    "With --recovery-key, a repeat also gives the backups a new key.\n"
     "\n"
     "  keelctl cluster init --address 10.0.0.1\n"
     "  keelctl cluster init --address 127.0.0.1:4001 --dir a\n";
@@ -212,9 +197,7 @@ const Registration kClusterInitCommand(heading::kSetup, 10,
 }  // namespace
 
 Status FinishRestoredCluster(const CommandContext& context, Host* host) {
-  ClusterInit init(context, host, /*is_restored=*/true);
-  KEEL_RETURN_IF_ERROR(init.ReadRecoveryKey());
-  return init.Finish();
+  return ClusterInit(context, host).Finish();
 }
 
 }  // namespace keel::ctl

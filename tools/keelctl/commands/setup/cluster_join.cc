@@ -124,7 +124,6 @@ Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host&
   request.add_peerurls(host.member().peer_url());
   request.set_replaces(context.flags().Text("replace"));
   request.set_read_replica(context.flags().Switch("read-replica"));
-  request.set_has_archive_key_flag(host.HasFlag("--archive-key-file="));
   request.set_has_encryption_key_flag(host.HasFlag("--encryption-key-"));
   const std::chrono::microseconds timeout(context.flags().DurationUs("timeout"));
   const auto deadline = std::chrono::steady_clock::now() +
@@ -190,6 +189,18 @@ Status ReportRole(const CommandContext& context, const Host& host) {
   return {};
 }
 
+// The member fetches the key from its peers once it has caught up.
+void AwaitBackupKey(const CommandContext& context, const Host& host) {
+  const auto deadline = std::chrono::steady_clock::now() + kJoinRetryTime;
+  while (std::chrono::steady_clock::now() < deadline && !interrupt::StopRequested()) {
+    const auto reply = host.calls().Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest());
+    if (reply.ok() && !reply->lacks_backup_key()) return;
+    interrupt::SleepUntil(std::chrono::steady_clock::now() + kJoinRetryInterval);
+  }
+  context.terminal().Note(
+      "warning: no member has sent the key of the backups: run `keelctl doctor`");
+}
+
 Status JoinCluster(CommandContext& context) {
   if (context.arguments().before_dashes != 1) {
     return InvalidArgument(
@@ -214,6 +225,7 @@ Status JoinCluster(CommandContext& context) {
   const Status started = host->Start();
   if (host->HasData()) unlink(key_path.c_str());
   KEEL_RETURN_IF_ERROR(started);
+  AwaitBackupKey(context, *host);
   return ReportRole(context, *host);
 }
 

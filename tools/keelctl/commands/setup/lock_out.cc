@@ -1,5 +1,7 @@
-// cluster lock-out: removes a stolen host, and lists what its thief may know or have changed.
+// cluster lock-out: removes a stolen host, changes the key of the backups, and lists what its thief
+// may know or have changed.
 #include <algorithm>
+#include <utility>
 
 #include "api/keel/admin.pb.h"
 #include "api/keel/setup.pb.h"
@@ -8,6 +10,8 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/setup/backup_keys.h"
+#include "tools/keelctl/setup/ca.h"
 
 namespace keel::ctl {
 namespace {
@@ -16,11 +20,11 @@ constexpr char kWhatItKnew[] = R"(
 The host also knew these secrets:
   all passwords    repeat each `keelctl app add` with --new-password; for others, `user passwd`
   all data         change the secrets in it; `keelctl history` shows what has changed
-  the backups      replace the credentials for S3, and the key of the archive if it has one
+  the backups      replace the credentials for S3; it can read what was archived until now
   the CA's key     it can pose as a member to clients that reach it: take its address out of their
                    endpoints, and consider a new CA (docs/reference/security.md)
 
-It may also have replaced the recovery key. Run `keelctl cluster init --recovery-key FILE` with yours.
+If the recovery key was on that host, run `keelctl cluster new-recovery-key FILE`.
 )";
 
 Result<pb::MemberListResponse> ReadMembers(Calls& calls) {
@@ -72,10 +76,29 @@ Result<std::string> DescribeAccess(Calls& calls) {
   return text;
 }
 
+// The removal comes first, or the members would hand the new key to the thief.
+Status ChangeKeyAfterRemoval(CommandContext& context) {
+  if (!context.flags().IsSet("recovery-key")) {
+    PrintAdvice(context,
+                "\nThe host can still read new backups. To end that, run `keelctl cluster init "
+                "--recovery-key FILE` on a member's host.\n");
+    return {};
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::string key,
+                        ReadRecoveryKey(context.flags().Text("recovery-key")));
+  KEEL_RETURN_IF_ERROR(ChangeBackupKey(context.calls(), key));
+  PrintAdvice(context,
+              "\nThe backups have a new key. Your recovery key opens the old and the new ones.\n");
+  return {};
+}
+
 Status LockOut(CommandContext& context) {
   if (context.words().size() != 1)
     return InvalidArgument("name one member of `keelctl member list`");
-  Calls& calls = context.calls();
+  // The new key goes to the first endpoint, so that member must know of the removal.
+  CallsOptions options = context.calls().options();
+  if (context.flags().IsSet("recovery-key")) options.endpoints.resize(1);
+  Calls calls(std::move(options));
   const std::string& name = context.words()[0];
   // With certificates from outside, a removal revokes nothing, and this call fails.
   KEEL_RETURN_IF_ERROR(calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()).status());
@@ -84,6 +107,10 @@ Status LockOut(CommandContext& context) {
     return member.name() == name || Hex(member.id(), 1) == name;
   });
   if (stolen != list.members().end()) {
+    if (context.flags().IsSet("recovery-key") && stolen->id() == list.header().member_id()) {
+      return FailedPrecondition("the first endpoint is " + Printable(name) +
+                                " itself: run this command on the host of another member");
+    }
     pb::MemberRemoveRequest request;
     request.set_id(stolen->id());
     KEEL_RETURN_IF_ERROR(
@@ -99,21 +126,26 @@ Status LockOut(CommandContext& context) {
               "All clients must log in again. The host was root, so check these lists, and correct "
               "them with the commands in brackets.\n\n" +
                   access + kWhatItKnew);
-  if (stolen == list.members().end()) {
-    return NotFound("there is no member " + Printable(name) +
-                    ", so none was removed: check that its host is not in the list above");
+  if (stolen != list.members().end()) {
+    PrintAdvice(context, "\nThe member " + Printable(name) +
+                             " is removed, so its key and all join tokens no longer count.\n");
   }
-  PrintAdvice(context, "\nThe member " + Printable(name) +
-                           " is removed, so its key and all join tokens no longer count.\n");
-  return {};
+  KEEL_RETURN_IF_ERROR(ChangeKeyAfterRemoval(context));
+  if (stolen != list.members().end()) return {};
+  return NotFound("there is no member " + Printable(name) +
+                  ", so none was removed: check that its host is not in the list above");
 }
 
 ExitCode RunLockOut(CommandContext& context) { return RunSetupCommand(context, LockOut); }
 
+constexpr Flag kLockOutFlags[] = {
+    {"recovery-key", 0, FlagKind::kText, "",
+     "the file with the recovery key, from which the backups get a new key"}};
+
 const Registration kLockOutCommand(heading::kSetup, 27,
-                                   {{"cluster lock-out", "<name or id>",
-                                     "Removes a stolen host, and lists what to check",
-                                     RunLockOut}});
+                                   {{"cluster lock-out", "<name or id> --recovery-key <file>",
+                                     "Removes a stolen host, and lists what to check", RunLockOut,
+                                     "", kLockOutFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

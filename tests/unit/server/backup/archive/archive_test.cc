@@ -121,7 +121,7 @@ TEST_F(ArchiveTest, AnEncryptedArchiveRequiresItsKey) {
   ArchiveWorld archive(&files_, "/archive", kArchiveKey);
   FillArchive(&archive);
   for (const std::string& key : {std::string(), std::string(kKeyBytes, 'X')}) {
-    const Status opened = OpenArchive(&archive.place(), {.key = key}).status();
+    const Status opened = OpenArchive(&archive.place(), {.keys = Keys::OfKeyFile(key)}).status();
     EXPECT_EQ(opened.code(), Code::kFailedPrecondition);
     EXPECT_THAT(std::string(opened.message()), HasSubstr("--key-file"));
   }
@@ -216,7 +216,8 @@ TEST_F(ArchiveTest, AFailedPutLeavesNoIncompleteObject) {
 TEST_F(ArchiveTest, WithAKeyAnUnencryptedSegmentIsRefused) {
   const SegmentDraft draft{.entries = {{.term = Term(1), .time_ms = 1, .payload = "forged"}}};
   const std::string bytes = SealSegment(draft, {})->bytes;
-  const auto opened = OpenSegment({.name = "segment-x", .bytes = bytes, .key = kArchiveKey});
+  const auto opened =
+      OpenSegment({.name = "segment-x", .bytes = bytes, .keys = Keys::OfKeyFile(kArchiveKey)});
   EXPECT_EQ(opened.status().code(), Code::kFailedPrecondition) << opened.status();
   EXPECT_THAT(std::string(opened.status().message()), HasSubstr("segment-x is not encrypted"));
 }
@@ -226,18 +227,21 @@ TEST_F(ArchiveTest, AnEncryptedArchiveShowsNoHashOfItsEntries) {
   ArchivePosition previous{.index = Index(5), .term = Term(1), .time_ms = 1, .chain = 0x123456789a};
   const SegmentDraft draft{.previous = previous,
                            .entries = {{.term = Term(1), .time_ms = 2, .payload = "secret"}}};
-  const auto sealed = SealSegment(draft, kArchiveKey);
+  const auto sealed = SealSegment(draft, Keys::OfKeyFile(kArchiveKey));
   ASSERT_TRUE(sealed.ok());
-  const auto opened = OpenSegment({.name = "s", .bytes = sealed->bytes, .key = kArchiveKey});
+  const auto opened =
+      OpenSegment({.name = "s", .bytes = sealed->bytes, .keys = Keys::OfKeyFile(kArchiveKey)});
   ASSERT_TRUE(opened.ok()) << opened.status();
   EXPECT_EQ(opened->header.previous, previous);
   EXPECT_EQ(opened->trailer.last, sealed->last);
-  const Catalogue catalogue{.timelines = {{1, 1}},
+  const Catalogue catalogue{.key = Key{.bytes = kArchiveKey}.name(),
+                            .timelines = {{1, 1}},
                             .bases = {{.at = {.state_hash = previous.chain}}},
                             .runs = {{.begin = previous, .end = sealed->last}},
                             .checkpoint = {Index(6), sealed->last.chain}};
-  const std::string manifest = EncodeManifest({.catalogue = catalogue}, kArchiveKey);
-  EXPECT_EQ(EncodeCatalogue(DecodeManifest(manifest, kArchiveKey)->catalogue),
+  const std::string manifest =
+      EncodeManifest({.catalogue = catalogue}, Keys::OfKeyFile(kArchiveKey));
+  EXPECT_EQ(EncodeCatalogue(DecodeManifest(manifest, Keys::OfKeyFile(kArchiveKey))->catalogue),
             EncodeCatalogue(catalogue));
   for (const uint64_t chain : {previous.chain, sealed->last.chain}) {
     std::string fixed;

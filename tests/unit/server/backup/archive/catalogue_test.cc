@@ -26,7 +26,7 @@ class CatalogueTest : public testing::Test {
   }
   // Makes the archive of a cluster that was restored now.
   std::unique_ptr<ArchiveWorld> Restore(uint64_t cluster_id) {
-    const std::vector<Head> heads = ListHeads(&archive_.place(), "").value();
+    const std::vector<Head> heads = ListHeads(&archive_.place(), {}).value();
     auto restored = std::make_unique<ArchiveWorld>(&files_, "/archive", "", cluster_id);
     for (const Head& head : heads)
       restored->catalogue.replaced.push_back(head.catalogue().timelines.back());
@@ -38,14 +38,14 @@ class CatalogueTest : public testing::Test {
     Catalogue copy = archive_.catalogue;
     copy.timelines.push_back({0xc0, copy.serial() + 1});
     KEEL_CHECK(archive_.folder()
-                   .Put(ManifestId{copy.timelines.back()}.Name(), EncodeManifest({copy}, ""))
+                   .Put(ManifestId{copy.timelines.back()}.Name(), EncodeManifest({copy}, {}))
                    .ok());
     return TimelineName(0xc0);
   }
   void NoteLeft(const Catalogue& leaving) {
     const ManifestId id{{0xa0, leaving.serial() + 1}, /*has_left=*/true};
     const Catalogue note{.address = "s3://new", .timelines = leaving.timelines};
-    ASSERT_TRUE(archive_.folder().Put(id.Name(), EncodeManifest({note}, "")).ok());
+    ASSERT_TRUE(archive_.folder().Put(id.Name(), EncodeManifest({note}, {})).ok());
   }
 
   simfs::SimulatedFileSystem files_;
@@ -96,7 +96,7 @@ TEST_F(CatalogueTest, ADamagedListingIsRepeated) {
     }
   };
   UnreliableStore folder(archive_.folder().Folder(""), &faults);
-  EXPECT_EQ(ReadHistories(&folder, "")->heads.at(0).catalogue.timeline(), 5u);
+  EXPECT_EQ(ReadHistories(&folder, {})->heads.at(0).catalogue.timeline(), 5u);
 }
 
 TEST_F(CatalogueTest, FindsTheArchiveOfAClusterByItsIdOrItsFolder) {
@@ -133,7 +133,7 @@ TEST_F(CatalogueTest, AManifestOfAQuietClusterMakesACopyAFork) {
   EXPECT_EQ(TimelineName(OpenArchive(&archive_.place(), {.timeline = own})->catalogue().timeline()),
             own);
   const auto drop = [this](const std::string& timeline) {
-    const auto heads = ListHeads(&archive_.place(), "").value();
+    const auto heads = ListHeads(&archive_.place(), {}).value();
     return DropFork(ChooseHead(heads, archive_.place(), {.timeline = timeline}).value()).status();
   };
   ASSERT_TRUE(drop(copy).ok());

@@ -121,7 +121,7 @@ TEST_F(RetentionTest, AFolderWithoutManifestsIsALoss) {
       ASSERT_TRUE(archive_.folder().Remove(std::vector{name}).ok());
     }
   }
-  EXPECT_EQ(ListHeads(&place_, "").status().code(), Code::kDataLoss);
+  EXPECT_EQ(ListHeads(&place_, {}).status().code(), Code::kDataLoss);
 }
 
 TEST_F(RetentionTest, TooManyBasesCostNoMoment) {
@@ -171,7 +171,7 @@ TEST_F(RetentionTest, WithAForkOnlyTheOwnTimelineIsCleaned) {
                                     .clock = {},
                                     .jumps = {}}};
   ASSERT_TRUE(archive_.folder()
-                  .Put(ManifestId{copy.timelines.back()}.Name(), EncodeManifest(manifest, ""))
+                  .Put(ManifestId{copy.timelines.back()}.Name(), EncodeManifest(manifest, {}))
                   .ok());
   archive_.BeginTimeline(9);
   Prune({.retention_ms = 1}, &catalogue_);

@@ -112,7 +112,7 @@ TEST_F(ArchiverTest, ACopyOfAQuietClustersDiskIsAForkAndDeletesNothing) {
   EXPECT_EQ(log_.catalogue().CountLost(), 0u);
   const auto place = site_.Open("/archive");
   const auto head =
-      backup::ChooseHead(backup::ListHeads(place.get(), "").value(), *place,
+      backup::ChooseHead(backup::ListHeads(place.get(), {}).value(), *place,
                          {.timeline = backup::TimelineName(copy.catalogue().timeline())});
   copy.leader = 1;
   ASSERT_TRUE(backup::DropFork(head.value()).ok());
@@ -127,7 +127,7 @@ TEST_F(ArchiverTest, ADeposedLeaderDoesNotTakeItsSuccessorForAFork) {
   const auto place = site_.Open("/archive");
   backup::CheckRequest request{
       .place = place.get(),
-      .newest = *backup::ListHeads(place.get(), "").value().back().manifest,
+      .newest = *backup::ListHeads(place.get(), {}).value().back().manifest,
       .committed = log_.catalogue().timelines.back()};
   Lead(1);
   PutFor(3'000);
@@ -140,7 +140,7 @@ TEST_F(ArchiverTest, AnOldCopyDoesNotHideTheLastWritesOfADeadCluster) {
   PutFor(3'000);
   const auto place = site_.Open("/archive");
   const auto newest_serial = [&] {
-    return backup::ListHeads(place.get(), "").value().back().catalogue().serial();
+    return backup::ListHeads(place.get(), {}).value().back().catalogue().serial();
   };
   for (const uint64_t before = newest_serial(); newest_serial() == before;)
     world_.RunFor(100 * kMs);
@@ -157,7 +157,7 @@ TEST_F(ArchiverTest, AnOldCopyDoesNotHideTheLastWritesOfADeadCluster) {
   copy.leader = 1;
   world_.RunFor(1'000 * kMs);
   const auto head =
-      backup::ChooseHead(backup::ListHeads(place.get(), "").value(), *place,
+      backup::ChooseHead(backup::ListHeads(place.get(), {}).value(), *place,
                          {.timeline = backup::TimelineName(copy.catalogue().timeline())});
   ASSERT_TRUE(backup::DropFork(head.value()).ok());
   EXPECT_EQ(RestoreNewest(), "all");

@@ -222,13 +222,39 @@ TEST_F(ArchiverTest, WrongClocksNeitherHastenNorDelayBasesAndDeletes) {
 TEST_F(ArchiverTest, RefusesAKeyForAnArchiveWithoutEncryption) {
   PutFor(1'000);
   Archiver::Options options = UsualOptions();
-  options.key = std::string(kKeyBytes, 'K');
+  options.keys = backup::Keys::OfKeyFile(std::string(kKeyBytes, 'K'));
   Restart(options);
   const std::vector<std::string> before = Stored();
   PutFor(2'000);
   EXPECT_TRUE(leader().counts().leader.has_alarm);
   EXPECT_THAT(leader().lines, HasSubstr("--archive-key-file"));
   EXPECT_EQ(Stored(), before);
+}
+
+TEST_F(ArchiverTest, AfterAChangeOfTheRecoveryKeyTheNewOneAloneRestoresAtOnce) {
+  const std::string first(kKeyBytes, '1');
+  const std::string second(kKeyBytes, '2');
+  Archiver::Options options = UsualOptions();
+  options.keys.Use(backup::DeriveKey(first, 1));
+  Restart(options);
+  PutFor(2'000);
+  const backup::Keys stolen = options.keys;
+  options.keys.Use(backup::DeriveKey(second, 3));
+  Restart(options);
+  FailWrites("base");
+  PutFor(2'000);
+  world_.RunFor(3'000 * kMs);
+  reader_keys_ = backup::Keys::OfRecoveryKey(second);
+  EXPECT_EQ(Verified().bases.back().key_id, 1u);
+  EXPECT_EQ(RestoreNewest(), "all") << "from a base of the old key, and segments of both";
+  ClearFaults();
+  PutFor(10'000);
+  EXPECT_EQ(Verified().bases.back().key_id, 3u);
+  EXPECT_THAT(Verified().Gaps(), IsEmpty());
+  for (const backup::Keys& old : {stolen, backup::Keys::OfRecoveryKey(first)}) {
+    reader_keys_ = old;
+    EXPECT_THAT(RestoreNewest(), HasSubstr("another key"));
+  }
 }
 
 }  // namespace

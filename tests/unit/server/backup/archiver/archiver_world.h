@@ -244,7 +244,7 @@ class ArchiverTest : public testing::Test {
     log_.term = log_.term.Next();
   }
   [[nodiscard]] Result<backup::Archive> Open(const std::string& address = "/archive") {
-    return backup::OpenArchive(site_.Open(address).get(), {});
+    return backup::OpenArchive(site_.Open(address).get(), {.keys = reader_keys_});
   }
   // Checks the archive, which must have no problems, and returns its catalogue.
   backup::Catalogue Verified() {
@@ -296,6 +296,7 @@ class ArchiverTest : public testing::Test {
   Log log_{&world_};
   std::vector<std::unique_ptr<Member>> members_;
   uint64_t number_ = 0;
+  backup::Keys reader_keys_;
 };
 
 }  // namespace keel::server

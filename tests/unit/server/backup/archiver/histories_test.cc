@@ -144,7 +144,7 @@ class HistoryRun {
     }
     world_.RunFor(15'000 * kMs);
     for (int i = prng_.OneIn(4) ? 0 : 10; i > 0; --i) {
-      const std::vector<backup::Head> listed = backup::ListHeads(place_.get(), "").value();
+      const std::vector<backup::Head> listed = backup::ListHeads(place_.get(), {}).value();
       for (const backup::Head& head : listed) {
         if (head.catalogue().cluster_id != production_->id ||
             OwnerOf(head.catalogue()) == production_)
@@ -183,9 +183,9 @@ class HistoryRun {
   }
 
   void JudgeAnyRestore() {
-    const auto heads = backup::ListHeads(place_.get(), "");
+    const auto heads = backup::ListHeads(place_.get(), {});
     if (!heads.ok() || heads->empty()) return;
-    const auto archive = backup::OpenHead((*heads)[prng_.Below(heads->size())], "");
+    const auto archive = backup::OpenHead((*heads)[prng_.Below(heads->size())], {});
     ASSERT_TRUE(archive.ok()) << archive.status();
     const backup::Catalogue& catalogue = archive->catalogue();
     Target target;
@@ -224,8 +224,8 @@ class HistoryRun {
 
   // Restores any history that the archive has, so also one from before the last restores.
   void LoseAndRestore() {
-    const std::vector<backup::Head> heads = backup::ListHeads(place_.get(), "").value();
-    const backup::Archive archive = backup::OpenHead(heads[prng_.Below(heads.size())], "").value();
+    const std::vector<backup::Head> heads = backup::ListHeads(place_.get(), {}).value();
+    const backup::Archive archive = backup::OpenHead(heads[prng_.Below(heads.size())], {}).value();
     const auto plan = restore::PlanRestore(archive, {}, clock_);
     simfs::SimulatedFileSystem disk;
     const restore::RestoreOptions options{.files = &disk,

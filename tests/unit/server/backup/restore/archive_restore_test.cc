@@ -206,10 +206,10 @@ TEST_F(ArchiveRestoreTest, ASecondRestoreGetsAnotherIdAndLaterRevisions) {
   backup::Manifest manifest = successor.WriteManifest();
   manifest.times.revision = one.revision + 60;
   ASSERT_TRUE(
-      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, "")).ok());
+      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, {})).ok());
   RestoreOptions options = Options();
   options.data_dir = root_ + "/again";
-  options.heads = backup::ListHeads(&archive_->place(), "").value();
+  options.heads = backup::ListHeads(&archive_->place(), {}).value();
   const Restored two = Create(options).value();
   EXPECT_NE(two.cluster_id, one.cluster_id);
   EXPECT_GT(two.revision, manifest.times.revision);
@@ -230,9 +230,9 @@ TEST_F(ArchiveRestoreTest, RevisionsHave14DigitsUntil2054AndRiseAlsoAheadOfTheCl
   backup::Manifest manifest = successor.WriteManifest();
   manifest.times.revision = one.revision + 200'000;
   ASSERT_TRUE(
-      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, "")).ok());
+      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, {})).ok());
   options.data_dir = root_ + "/third";
-  options.heads = backup::ListHeads(&archive_->place(), "").value();
+  options.heads = backup::ListHeads(&archive_->place(), {}).value();
   EXPECT_GT(Create(options)->revision, manifest.times.revision + 1'000'000'000);
 }
 

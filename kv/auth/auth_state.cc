@@ -367,6 +367,11 @@ bool AuthState::IsRoot(std::string_view user) const {
   return found != users_.end() && found->second.roles.contains(kRoot);
 }
 
+bool AuthState::IsStandby(std::string_view user) const {
+  const auto found = users_.find(user);
+  return found != users_.end() && found->second.roles.contains(kStandby);
+}
+
 bool AuthState::Permits(std::string_view user, const KeyRange& keys, Access access) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;

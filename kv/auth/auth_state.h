@@ -66,6 +66,9 @@ struct SetupRecords {
 class AuthState {
  public:
   inline static const std::string kRoot = "root";
+  // Besides reading keys, a standby needs a snapshot in etcd's format, the settings and the fence
+  // of a switchover. This role permits those, and nothing else that needs root.
+  inline static const std::string kStandby = "keel-standby";
 
   [[nodiscard]] bool enabled() const { return enabled_; }
   // Grows with each change of users, roles and permissions.
@@ -96,6 +99,7 @@ class AuthState {
   [[nodiscard]] KvError CheckKeys(const Origin& origin, const KeyRange& keys, Access access) const;
 
   [[nodiscard]] bool IsRoot(std::string_view user) const;
+  [[nodiscard]] bool IsStandby(std::string_view user) const;
   [[nodiscard]] bool Permits(std::string_view user, const KeyRange& keys, Access access) const;
   // Returns a range that begins at `key` and that the user's roles permit, or nothing if they do
   // not permit that key. It ignores the special rights of root.

@@ -70,6 +70,11 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
   const Origin& origin = command.origin;
   const Operation& operation = command.operation;
   if (!scope.auth->enabled() || origin.IsCluster()) return KvError::kNone;
+  // Only root lifts a fence, because two clusters could then take writes.
+  if (const auto* op = std::get_if<FenceOp>(&operation);
+      op != nullptr && op->fence != Fence::kNone && scope.auth->IsStandby(origin.user)) {
+    return scope.auth->CheckUser(origin);
+  }
   const CommandTraits traits = TraitsOfCommand(operation);
   if (!traits.is_for_every_user) return scope.auth->CheckRoot(origin);
   if (const KvError refused = scope.auth->CheckUser(origin); refused != KvError::kNone) {

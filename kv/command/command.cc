@@ -210,6 +210,7 @@ template <class Codec>
 void Visit(Codec& a, Is<PromoteOp> auto& v) {
   a(v.bump_revision);
   a(v.holds_leases);
+  a(v.skipped_ids);
 }
 
 template <class Codec>

@@ -213,7 +213,8 @@ enum class Setting : uint8_t {
   kMaxKeptHistoryBytes = 16,
   kMaxSessionBytes = 17,
   kMaxLeases = 18,
-  kLast = kMaxLeases,
+  kEncryptionAtRest = 19,
+  kLast = kEncryptionAtRest,
 };
 // kSetFirst has no effect on a setting that has a value.
 enum class SettingAction : uint8_t { kSet = 0, kSetFirst = 1, kErase = 2 };
@@ -315,6 +316,7 @@ struct CopyOp {
 struct PromoteOp {
   uint64_t bump_revision = 0;  // unless it is 0, the history is marked as compacted too
   bool holds_leases = false;   // see switchover.h
+  uint64_t skipped_ids = 0;    // see kv/table/skip_ids.h
   friend bool operator==(const PromoteOp&, const PromoteOp&) = default;
 };
 

@@ -127,6 +127,7 @@ std::string Settings::TextOr(Setting id, std::string_view fallback) const {
 bool Settings::HasSameArchive(const Settings& other) const {
   const auto is_same = [&](Setting id) { return TextOr(id, "") == other.TextOr(id, ""); };
   return is_same(Setting::kArchive) && is_same(Setting::kArchiveEncrypted) &&
+         has_encryption_at_rest() == other.has_encryption_at_rest() &&
          std::ranges::all_of(kSettings, [&](const SettingInfo& info) {
            return info.rule != FlagRule::kArchive || is_same(info.id);
          });

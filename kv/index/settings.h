@@ -68,6 +68,7 @@ inline constexpr auto kSettings = [] {
       {Setting::kMaxLeases, "max-leases", kCount, kNone, "500000", 2},
       {Setting::kMaxKeptHistoryBytes, "max-kept-history-bytes", kBytes, kNone, "268435456", 1},
       {Setting::kReadOnly, "read-only", kSwitch, kFirst, "false"},
+      {Setting::kEncryptionAtRest, "encryption-at-rest", kSwitch, kNone, "false"},
   });
 }();
 
@@ -101,6 +102,10 @@ class Settings {
   [[nodiscard]] std::string TextOr(Setting id, std::string_view fallback) const;
   [[nodiscard]] uint64_t leases_max() const {
     return NumberOr(Setting::kMaxLeases, kLeasesMaxDefault);
+  }
+  // Returns whether joins and restores need a key. Each member that starts with one sets this.
+  [[nodiscard]] bool has_encryption_at_rest() const {
+    return NumberOr(Setting::kEncryptionAtRest, 0) != 0;
   }
   // Returns whether an archiver would work alike with both.
   [[nodiscard]] bool HasSameArchive(const Settings& other) const;

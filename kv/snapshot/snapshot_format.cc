@@ -14,6 +14,7 @@ constexpr size_t kChunkSumOffset = 4;
 // number.
 constexpr std::string_view kPrereleaseHeader = "\x01\x01";
 constexpr std::string_view kFormatOneHeader = "\1keel.chk\1";
+constexpr std::string_view kEncryptionAtRestMark = "\1";
 
 bool DecodeBody(std::string_view bytes, ChunkBody* body) {
   ByteReader reader(bytes);
@@ -35,7 +36,9 @@ bool DecodeBody(std::string_view bytes, ChunkBody* body) {
       reader.ReadVarint64(&revision);
       body->header = {
           .applied = Index(applied), .applied_term = Term(term), .revision = Revision(revision)};
-      return reader.AtEnd();
+      if (reader.AtEnd()) return true;
+      body->header.has_encryption_at_rest = true;
+      return reader.ok() && reader.rest() == kEncryptionAtRestMark;
     }
     case ChunkBody::Kind::kRecords:
       while (!reader.AtEnd()) {
@@ -104,6 +107,7 @@ std::string EncodeHeaderBody(const SnapshotHeader& header) {
   AppendVarint64(&body, header.applied.value());
   AppendVarint64(&body, header.applied_term.value());
   AppendVarint64(&body, header.revision.value());
+  if (header.has_encryption_at_rest) body.append(kEncryptionAtRestMark);
   return body;
 }
 

@@ -28,6 +28,8 @@ struct SnapshotHeader {
   Index applied;
   Term applied_term;
   Revision revision;
+  // A copy of the setting, which a restore must know before it writes the first record.
+  bool has_encryption_at_rest = false;
 
   friend bool operator==(const SnapshotHeader&, const SnapshotHeader&) = default;
 };

@@ -152,6 +152,8 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   if (!options.keeps_archive) settings.ForgetArchiveAddress();
   if (options.is_read_only)
     (void)settings.Apply({{{Setting::kReadOnly, SettingAction::kSet, "true"}}});
+  const auto action = options.has_encryption_at_rest ? SettingAction::kSet : SettingAction::kErase;
+  (void)settings.Apply({{{Setting::kEncryptionAtRest, action, "true"}}});
   settings.Save(&batch);
   if (!KEEL_MUTANT(kRestoreRevision51)) {
     state.revision = state.revision + options.bump_revision;

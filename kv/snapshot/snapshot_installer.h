@@ -73,6 +73,9 @@ struct RestoreOptions {
   ArchiveRecord catalogue = {};  // replaces that of the old cluster's archive
   bool is_read_only = false;     // false: the setting stays as it is
   bool keeps_archive = false;
+  // False erases the setting, until a member starts with a key. Members that each restore for
+  // themselves need that, because they must get the same state with or without one.
+  bool has_encryption_at_rest = false;
 };
 // Deletes sessions, outcomes, alarms, the old membership and a standby's state.
 Status MakeRestored(Engine* engine, const RestoreOptions& options);

@@ -5,6 +5,7 @@
 #include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
 #include "kv/index/revision_index.h"
+#include "kv/index/settings.h"
 
 namespace keel::kv {
 
@@ -25,10 +26,12 @@ Result<std::string> SnapshotReader::Next() {
   if (mark.ended) return std::string();
   std::string chunk;
   if (marks_.size() == 1) {
-    chunk = SealChunk(EncodeHeaderBody({.applied = view_->applied(),
-                                        .applied_term = view_->applied_term(),
-                                        .revision = view_->revision()}),
-                      &mark.chain);
+    chunk = SealChunk(
+        EncodeHeaderBody({.applied = view_->applied(),
+                          .applied_term = view_->applied_term(),
+                          .revision = view_->revision(),
+                          .has_encryption_at_rest = view_->settings().has_encryption_at_rest()}),
+        &mark.chain);
     mark.next_key = std::string(1, '\0');  // the lowest key
   } else if (mark.next_key.empty()) {
     chunk = SealChunk(EncodeEndBody(mark.record_count), &mark.chain);

@@ -6,6 +6,7 @@
 #include "kv/command/traits.h"
 #include "kv/store/store.h"
 #include "kv/store/table_applier.h"
+#include "kv/table/skip_ids.h"
 
 namespace keel::kv {
 
@@ -54,6 +55,9 @@ Result<Outcome> Store::Promote(const PromoteOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
   if (refused != KvError::kNone) return Outcome{.error = refused};
   KEEL_RETURN_IF_ERROR(TakeOverTables(old.is_from_etcd));
+  KEEL_ASSIGN_OR_RETURN(const std::vector<PutOp> counters,
+                        PlanSkippedIds(TxnKeys(&pending_, state_), op.skipped_ids));
+  for (const PutOp& put : counters) KEEL_RETURN_IF_ERROR(pending_.Put(put));
   if (op.bump_revision == 0) switchover_.SetPredecessor(old.source_id, &pending_.batch());
   if (!op.holds_leases) return Outcome();
   switchover_.HoldLeases(true, &pending_.batch());

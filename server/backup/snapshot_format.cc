@@ -13,7 +13,8 @@ std::string EncodeFileHeader(const FileHeader& header) {
   AppendFixed32(&bytes, kFileFormat);
   bytes.push_back(static_cast<char>(kZstd));
   bytes.push_back(static_cast<char>(header.is_encrypted ? kAes256Gcm : 0));
-  bytes.append(2, '\0');
+  bytes.push_back(static_cast<char>(header.has_encryption_at_rest));
+  bytes.push_back('\0');
   AppendFixed64(&bytes, header.cluster_id);
   AppendFixed64(&bytes, header.member_id);
   AppendFixed64(&bytes, header.applied.value());
@@ -45,6 +46,7 @@ Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   uint32_t format = 0;
   uint8_t compression = 0;
   uint8_t encryption = 0;
+  uint8_t at_rest = 0;
   std::string_view zeros;
   uint64_t numbers[6] = {};
   FileHeader header;
@@ -57,7 +59,8 @@ Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   }
   reader.ReadByte(&compression);
   reader.ReadByte(&encryption);
-  reader.ReadBytes(2, &zeros);
+  reader.ReadByte(&at_rest);
+  reader.ReadBytes(1, &zeros);
   for (uint64_t& number : numbers) reader.ReadFixed64(&number);
   std::string_view salt;
   reader.ReadBytes(kSaltBytes, &salt);
@@ -73,6 +76,7 @@ Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   header.applied = Index(numbers[2]);
   header.applied_term = Term(numbers[3]);
   header.revision = Revision(numbers[4]);
+  header.has_encryption_at_rest = at_rest != 0;
   header.saved_ms = numbers[5];
   header.is_encrypted = encryption == kAes256Gcm;
   if (header.is_encrypted) header.salt = salt;

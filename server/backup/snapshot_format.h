@@ -24,7 +24,8 @@ struct FileHeader {
   Index applied;
   Term applied_term;
   Revision revision;
-  uint64_t saved_ms = 0;  // from the wall clock of the program that saved it
+  bool has_encryption_at_rest = false;  // the cluster; the file itself may be plain
+  uint64_t saved_ms = 0;                // from the wall clock of the program that saved it
   bool is_encrypted = false;
   std::string salt;  // kSaltBytes bytes; zeros unless encrypted
   uint32_t key_check = 0;

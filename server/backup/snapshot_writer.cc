@@ -55,6 +55,7 @@ Status SnapshotWriter::Begin(const kv::SnapshotHeader& header) {
              .applied = header.applied,
              .applied_term = header.applied_term,
              .revision = header.revision,
+             .has_encryption_at_rest = header.has_encryption_at_rest,
              .saved_ms = options_.saved_ms,
              .is_encrypted = options_.keys.encrypts(),
              .key_id = options_.keys.current().id};

@@ -102,12 +102,20 @@ struct Config {
   uint64_t scrub_bytes_per_s = 0;               // 0: no scrubbing
   encryption::KeySource encryption_key;
   encryption::KeySource encryption_previous_key;
+  [[nodiscard]] bool has_encryption_key() const {
+    return !encryption_key.file.empty() || !encryption_key.command.empty();
+  }
 
   // ---- the archive ----
   std::string archive;  // a directory or an address of S3; may be empty
   std::string archive_key_file;
   std::string restore_from;  // empty: a new cluster starts without data
   restore::Target restore_target;
+  struct RestoreChoices {
+    uint64_t skipped_ids = 0;
+    bool drops_encryption = false;
+  };
+  RestoreChoices restore_choices;
 
   // ---- requests ----
   uint64_t request_bytes_max = 0;

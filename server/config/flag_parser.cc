@@ -82,6 +82,7 @@ std::vector<Flag> Flags() {
   gflags::GetAllFlags(&flags);
   std::erase_if(flags, [](const Flag& flag) {
     return !flag.filename.ends_with("server/config/flags.cc") &&
+           !flag.filename.ends_with("server/config/restore_flags.cc") &&
            !flag.filename.ends_with("server/config/tls_flags.cc") &&
            !flag.filename.ends_with("server/config/tracing_flags.cc");
   });

@@ -50,12 +50,20 @@ void FlagReconciler::ProposeFirstValues(const kv::Settings& settings) {
     op.changes.push_back({kv::Setting::kArchiveEncrypted, kv::SettingAction::kSetFirst,
                           config_.archive_key_file.empty() ? "" : "yes"});
   }
+  // This happens only once for each start, so that an operator can drop the encryption.
+  if (settings.has_encryption_at_rest()) must_report_key_ = false;
+  if (must_report_key_)
+    op.changes.push_back({kv::Setting::kEncryptionAtRest, kv::SettingAction::kSet, "true"});
   if (op.changes.empty()) return;
   is_proposing_ = true;
   node_->Propose({.command = Payload::Of(kv::EncodeClusterCommand(std::move(op))),
                   .essential = true,
-                  .done = [this](const node::ProposalOutcome&) {
-                    executor_->Post([this] { is_proposing_ = false; });
+                  .done = [this](const node::ProposalOutcome& outcome) {
+                    executor_->Post(
+                        [this, is_applied = std::holds_alternative<node::Applied>(outcome)] {
+                          is_proposing_ = false;
+                          if (is_applied) must_report_key_ = false;
+                        });
                   }});
 }
 
@@ -69,6 +77,13 @@ void FlagReconciler::LogChanges(const kv::Settings& settings) {
     if (logged_.contains(info.id) && logged_[info.id] == value->text) continue;
     logged_[info.id] = value->text;
     KEEL_LOG(kInfo, "setting").Word("name", info.name).Text("value", value->text);
+    if (info.id == kv::Setting::kEncryptionAtRest && value->number != 0 &&
+        !config_.has_encryption_key()) {
+      KEEL_LOG(kWarning, "not_encrypted")
+          .Text("reason",
+                "the cluster has encryption at rest, but this member stores its data in plain "
+                "text: restart it with --encryption-key-file");
+    }
     if (!IsFlagOverridden(config_, settings, info.id)) continue;
     KEEL_LOG(kWarning, "flag_overridden")
         .Word("name", info.name)

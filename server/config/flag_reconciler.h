@@ -1,5 +1,6 @@
 // Compares a member's flags with the settings of its cluster. It proposes a flag as the first value
 // of its setting, logs each change of a setting, and reports the flags that a setting overrides.
+// A member with a key also switches the setting encryption-at-rest on.
 //
 // It belongs to `executor`, and must be destroyed after that and the node's roles have ended.
 #pragma once
@@ -33,6 +34,7 @@ class FlagReconciler {
   node::Node* const node_;
   Executor* const executor_;
   bool is_proposing_ = false;
+  bool must_report_key_ = config_.has_encryption_key();
   std::map<kv::Setting, std::string> logged_;
 };
 

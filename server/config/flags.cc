@@ -11,7 +11,6 @@
 
 #include "base/numbers.h"
 #include "base/text.h"
-#include "base/timestamp.h"
 #include "server/auth/tokens.h"
 #include "server/backup/s3/address.h"
 
@@ -225,13 +224,6 @@ DEFINE_uint64(archive_daily_bases, 30,
 DEFINE_duration(archive_rehearsal_interval, "24h",
                 "Archive: Time between two rehearsals, in which a follower restores the archive "
                 "and compares the result with its data; 0 turns them off.");
-DEFINE_string(restore_from, "",
-              "Archive: Archive or snapshot file, at a path or at s3://BUCKET/PREFIX, from which a "
-              "new cluster gets its data; it acts only if all initial members are empty.");
-DEFINE_string(
-    restore_to_time, "",
-    "Archive: Moment for --restore-from, such as 2026-11-21T12:00:00Z; by default the newest one.");
-DEFINE_uint64(restore_to_revision, 0, "Archive: Revision for --restore-from, instead of a moment.");
 DEFINE_bool(read_only, false,
             "Archive: Refuse writes until `keelctl settings reset read-only`, so that an operator "
             "can correct the data of --restore-from first.");
@@ -396,25 +388,9 @@ Status FillAuditAndLimits(Config* config) {
 
 Status FillBackups(Config* config) {
   KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_archive).WithContext("--archive"));
-  KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_restore_from).WithContext("--restore-from"));
   config->archive = FLAGS_archive;
   config->archive_key_file = FLAGS_archive_key_file;
-  config->restore_from = FLAGS_restore_from;
-  const int targets = !FLAGS_restore_to_time.empty() + (FLAGS_restore_to_revision != 0);
-  if (targets > (FLAGS_restore_from.empty() ? 0 : 1)) {
-    return InvalidArgument(
-        "set at most one of --restore-to-time and --restore-to-revision, and only with "
-        "--restore-from");
-  }
-  if (FLAGS_restore_to_revision != 0) {
-    config->restore_target = {.kind = restore::Target::Kind::kRevision,
-                              .revision = Revision(FLAGS_restore_to_revision)};
-  } else if (!FLAGS_restore_to_time.empty()) {
-    const Result<uint64_t> time_ms = ParseTimestamp(FLAGS_restore_to_time);
-    if (!time_ms.ok()) return time_ms.status().WithContext("--restore-to-time");
-    config->restore_target = {.kind = restore::Target::Kind::kTime, .time_ms = *time_ms};
-  }
-  return {};
+  return SetRestore(config);
 }
 
 // Lowers a --max-request-bytes that is too large instead of failing, because etcd accepts any value

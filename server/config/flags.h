@@ -31,6 +31,9 @@ using Environment = std::map<std::string, std::string>;  // maps variable names 
 // Fills `config->setting_flags`. MakeConfig calls it after it has filled their fields.
 [[nodiscard]] Status SetSettingFlags(Config* config);
 
+// Fills the options of --restore-from in `config`. MakeConfig calls it.
+[[nodiscard]] Status SetRestore(Config* config);
+
 // Fills the tracing options of `config` from the flags. MakeConfig calls it.
 [[nodiscard]] Status SetTracing(Config* config);
 

@@ -188,7 +188,7 @@ Status ArchiveRunner::Instance::Open() {
       .can_read = [this] { return !is_unwritable_ && (has_seen_base_ || TryAccess().ok()); },
       .must_stop = must_stop,
       .data_dir = config.data_dir,
-      .is_encrypted = !config.encryption_key.file.empty() || !config.encryption_key.command.empty(),
+      .is_encrypted = config.has_encryption_key(),
       .version_max = config.program_version.version_max,
       .engine = std::move(engine)});
   threads_->rehearsal.executor()->Post([this] { CheckAccess(kFirstAccessPauseUs); });

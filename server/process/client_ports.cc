@@ -38,8 +38,6 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
           .bcrypt_cost = config.bcrypt_cost,
           .setting_flags = config.setting_flags,
           .has_archive_key = !config.archive_key_file.empty(),
-          .has_encryption_key =
-              !config.encryption_key.file.empty() || !config.encryption_key.command.empty(),
           .try_archive = std::bind_front(&ArchiveProbe::Run, environment.archive_probe),
           .admission = config.admission,
           .rate_limits = config.rate_limits,

@@ -6,6 +6,7 @@
 #include "api/keel/setup.pb.h"
 #include "base/numbers.h"
 #include "base/run_on.h"
+#include "kv/index/settings.h"
 #include "net/io/system_network.h"
 #include "net/io/url.h"
 #include "server/log/log.h"
@@ -179,6 +180,7 @@ std::string PeerPort::DescribeSelf(bool to_member) const {
       description->report = encode_report_();
       description->backup_keys = environment_.encode_backup_keys();
     }
+    description->has_encryption_at_rest = node_->view()->settings().has_encryption_at_rest();
     return node::EncodeMemberDescription(*description);
   }
   if (bootstrap_ != nullptr) return node::EncodeMemberDescription(bootstrap_->DescribeSelf());

@@ -22,9 +22,9 @@ bool Authoriser::IsBehind(const kv::ReadView& now, const Caller& caller) const {
 
 bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rules,
                                  const Caller& caller) const {
-  if (rules.access != Access::kRoot || (rules.is_local && !now.auth().enabled())) return false;
+  if (rules.access < Access::kStandby || (rules.is_local && !now.auth().enabled())) return false;
   Caller identified = caller;
-  return Authorise(now, Access::kRoot, &identified).ok();
+  return Authorise(now, rules.access, &identified).ok();
 }
 
 Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* caller) const {
@@ -67,8 +67,9 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
   if (access == Access::kAnyone) return {};
   if (!caller->unidentified.ok()) return caller->unidentified;
   if (origin.user.empty()) return StatusOf(kv::KvError::kUserEmpty);
-  caller->needs_root = access == Access::kRoot;
-  const bool may = access == Access::kUser || auth.IsRoot(origin.user);
+  caller->needs_root = access >= Access::kStandby;
+  const bool may = access == Access::kUser || auth.IsRoot(origin.user) ||
+                   (access == Access::kStandby && auth.IsStandby(origin.user));
   return may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
 }
 

@@ -17,8 +17,8 @@
 
 namespace keel::server_api {
 
-// Says who may call a method.
-enum class Access : uint8_t { kAnyone, kUser, kRoot };
+// Says who may call a method. kStandby is root, or the role kv::AuthState::kStandby.
+enum class Access : uint8_t { kAnyone, kUser, kStandby, kRoot };
 enum class Learners : uint8_t { kRefused, kServed };
 // Says whether a method is served while the member is catching up, when its permissions may be old.
 // Such a method must show no keys and no revisions then.

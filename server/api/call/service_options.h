@@ -46,7 +46,6 @@ struct ServiceOptions {
   unsigned long bcrypt_cost = 0;
   std::map<kv::Setting, std::string> setting_flags;  // see server::Config
   bool has_archive_key = false;
-  bool has_encryption_key = false;
   // See server::ArchiveProbe::Run.
   std::function<void(const std::string& address, bool encrypts,
                      OnceCallback<Result<std::vector<std::string>>>)>

@@ -318,6 +318,7 @@ void AddMaintenance(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddUnary(service + "Downgrade",
                     Unary<pb::DowngradeRequest>(parts, {.access = Access::kRoot}, Downgrade));
   MethodRules also_if_fenced = kRootAtLearners;
+  also_if_fenced.access = Access::kStandby;
   also_if_fenced.ends_at_fence = false;
   methods->AddStreaming(service + "Snapshot", Streaming(parts, also_if_fenced, MakeSnapshotStream));
 }

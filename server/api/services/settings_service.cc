@@ -177,8 +177,9 @@ void ResetSetting(const PartsPtr& parts, const api::ResetSettingRequest& message
 void AddSettings(const PartsPtr& parts, net::MethodTable* methods) {
   constexpr MethodRules kRoot{.access = Access::kRoot};
   const std::string service = "/keel.api.Admin/";
-  methods->AddUnary(service + "ListSettings",
-                    Unary<api::ListSettingsRequest>(parts, kRoot, ListSettings));
+  methods->AddUnary(
+      service + "ListSettings",
+      Unary<api::ListSettingsRequest>(parts, {.access = Access::kStandby}, ListSettings));
   methods->AddUnary(service + "SetSetting",
                     Unary<api::SetSettingRequest>(parts, kRoot, SetSetting));
   methods->AddUnary(service + "ResetSetting",

@@ -8,6 +8,7 @@
 #include "base/crypto/crypt.h"
 #include "base/timestamp.h"
 #include "kv/index/layout.h"
+#include "kv/index/settings.h"
 #include "net/io/url.h"
 #include "net/tls/issue.h"
 #include "server/api/services/add_services.h"
@@ -149,6 +150,7 @@ struct Join {
   node::Joiner joiner;
   std::string public_key;
   Reply reply;
+  bool drops_encryption = false;
 };
 
 Result<api::JoinResponse> Welcome(const PartsPtr& parts, const Join& join, const Members& members) {
@@ -174,12 +176,23 @@ Result<api::JoinResponse> Welcome(const PartsPtr& parts, const Join& join, const
   return response;
 }
 
-void AnswerJoin(const PartsPtr& parts, const Join& join) {
+void SendWelcome(const PartsPtr& parts, const Join& join) {
   ReadMembers(parts, join.reply, [parts, join](const Members& members) {
     Result<api::JoinResponse> response = Welcome(parts, join, members);
     response.ok() ? SendWithHeader(join.reply, *std::move(response))
                   : join.reply.Fail(response.status());
   });
+}
+
+// The encryption is dropped last, so that a join that is refused changes nothing.
+void AnswerJoin(const PartsPtr& parts, const Join& join) {
+  if (!join.drops_encryption) return SendWelcome(parts, join);
+  kv::SettingsOp op{{{kv::Setting::kEncryptionAtRest, kv::SettingAction::kSet, "false"}}};
+  parts->proposer.Propose({.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
+                          [parts, join](const Result<node::Applied>& applied) {
+                            applied.ok() ? SendWelcome(parts, join)
+                                         : join.reply.Fail(applied.status());
+                          });
 }
 
 // These refusals may pass in a moment, and the code tells the host to try again.
@@ -238,13 +251,13 @@ Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
     return FailedPrecondition("this member is a read replica: give the address of a voter");
   if (ca.certificate().find("BEGIN CERTIFICATE") != ca.certificate().rfind("BEGIN CERTIFICATE"))
     return FailedPrecondition("the cluster trusts several CAs: finish their replacement first");
-  const ServiceOptions& options = parts->context->options();
-  std::string missing;
-  if (options.has_encryption_key && !message.has_encryption_key_flag())
-    missing += " --encryption-key-file=FILE";
-  if (missing.empty()) return {};
-  return FailedPrecondition("the cluster encrypts its data, and this member would not: add `--" +
-                            missing + "`");
+  if (parts->context->view()->settings().has_encryption_at_rest() &&
+      !message.has_encryption_key() && !message.drops_encryption()) {
+    return FailedPrecondition(
+        "the cluster has encryption at rest, and this member would store its data in plain text: "
+        "add `-- --encryption-key-file=FILE` with any key, or --drop-encryption");
+  }
+  return {};
 }
 
 void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const Caller& /*caller*/,
@@ -270,7 +283,8 @@ void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const C
                               .replaces = message.replaces(),
                               .is_read_replica = message.read_replica(),
                               .key_hash = keys.front().key_hash};
-    UseToken(parts, {joiner, message.public_key(), reply}, *stored, members);
+    const bool drops_encryption = message.drops_encryption() && !message.has_encryption_key();
+    UseToken(parts, {joiner, message.public_key(), reply, drops_encryption}, *stored, members);
   });
 }
 

@@ -118,7 +118,9 @@ class ChunkedSource final : public SnapshotSource {
 
 Result<std::unique_ptr<PieceSource>> MakeSnapshotSource(const PartsPtr& parts, const ViewPtr& view,
                                                         Caller caller) {
-  KEEL_RETURN_IF_ERROR(parts->authoriser.Authorise(*view, Access::kRoot, &caller));
+  // The chunks also have the join tokens and the sealed CA, which a standby does not need.
+  const Access access = caller.wants_chunks ? Access::kRoot : Access::kStandby;
+  KEEL_RETURN_IF_ERROR(parts->authoriser.Authorise(*view, access, &caller));
   KEEL_RETURN_IF_ERROR(StatusOf(view->CheckRevision(view->revision())));
   if (caller.wants_chunks) return std::make_unique<ChunkedSource>(parts->context, view);
   return std::make_unique<EtcdSource>(parts->context, view);

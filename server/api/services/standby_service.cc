@@ -67,8 +67,9 @@ void CopyToStandby(const PartsPtr& parts, const api::CopyRequest& message, const
 
 void PromoteStandby(const PartsPtr& parts, const api::PromoteRequest& message, const Caller& caller,
                     const Reply& reply) {
-  ChangeStandby(parts, kv::PromoteOp{message.bump_revision(), message.holds_leases()}, caller,
-                reply);
+  ChangeStandby(
+      parts, kv::PromoteOp{message.bump_revision(), message.holds_leases(), message.skipped_ids()},
+      caller, reply);
 }
 
 void ChangeFence(const PartsPtr& parts, const api::FenceRequest& message, const Caller& caller,
@@ -87,12 +88,13 @@ void ReleaseHeldLeases(const PartsPtr& parts, const api::ReleaseLeasesRequest& /
 
 void AddStandby(const PartsPtr& parts, net::MethodTable* methods) {
   constexpr MethodRules kRoot{.access = Access::kRoot};
+  constexpr MethodRules kStandby{.access = Access::kStandby};
   const std::string service = "/keel.api.Standby/";
   methods->AddUnary(service + "Status",
-                    Unary<api::StandbyStatusRequest>(parts, kRoot, GetStandbyStatus));
+                    Unary<api::StandbyStatusRequest>(parts, kStandby, GetStandbyStatus));
   methods->AddUnary(service + "Copy", Unary<api::CopyRequest>(parts, kRoot, CopyToStandby));
   methods->AddUnary(service + "Promote", Unary<api::PromoteRequest>(parts, kRoot, PromoteStandby));
-  methods->AddUnary(service + "Fence", Unary<api::FenceRequest>(parts, kRoot, ChangeFence));
+  methods->AddUnary(service + "Fence", Unary<api::FenceRequest>(parts, kStandby, ChangeFence));
   methods->AddUnary(service + "ReleaseLeases",
                     Unary<api::ReleaseLeasesRequest>(parts, kRoot, ReleaseHeldLeases));
 }

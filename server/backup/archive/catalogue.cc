@@ -60,6 +60,7 @@ void KeepNewestAncestors(auto* list) {
 void VisitBody(auto& a, auto& v) {
   VisitAll(a, v.cluster_id, v.family_id, v.address, v.key.id, v.key.check, v.first_serial,
            v.bases_ended, v.start, v.is_cut_off);
+  a(v.has_encryption_at_rest);
   a.Many(v.ancestors);
   a.Many(v.replaced);
   a.Many(v.former_addresses);

@@ -144,6 +144,8 @@ struct Catalogue {
   std::string address;  // empty: the cluster has no archive
   KeyName key = {};     // of the current timeline; earlier ones may have used other derived keys
   std::vector<FormerAddress> former_addresses;
+  // The newest value of the setting, which holds for all moments.
+  bool has_encryption_at_rest = false;
 
   // ---- what it holds ----
   std::vector<Timeline> timelines;  // the last one is current, and the others are its ancestors

@@ -12,6 +12,7 @@ void NodeArchiveSource::Close() {
 Archiver::Options NodeArchiveSource::WithSettings(Archiver::Options options) const {
   using enum kv::Setting;
   options.address = settings_.TextOr(kArchive, options.address);
+  options.has_encryption_at_rest = settings_.has_encryption_at_rest();
   // The value "auto" has the number 0.
   if (const uint64_t interval_ms = settings_.NumberOr(kArchiveInterval, 0))
     options.interval_ms = interval_ms;

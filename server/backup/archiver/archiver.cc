@@ -91,6 +91,7 @@ Status Archiver::Begin(const ArchiveSource::SourceStatus& status) {
                                        .rehearsals = status.records->rehearsals().tail,
                                        .log_base = status.log_base},
                                       status.records->catalogue()));
+  first.has_encryption_at_rest = options_.has_encryption_at_rest;
   // Without an archive, only a move that is not noted yet needs records.
   if (folder == nullptr && first.former_addresses.empty() && first.first_serial <= first.serial())
     return {};

@@ -106,6 +106,7 @@ class Archiver {
     uint64_t seed = 0;    // for the ids of timelines, so no two archivers may share it
     std::string address;  // empty: the archiver only marks the addresses that were left
     backup::Keys keys;
+    bool has_encryption_at_rest = false;
     uint64_t interval_ms = 250;  // between two uploads
     size_t upload_bytes_max = size_t{4} << 20;
     size_t segment_bytes = size_t{4} << 20;  // these two end a segment; see backup::SegmentWriter

@@ -258,11 +258,7 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(const restore::RestorePlan& 
                                                     backup::Rehearsals* result) {
   restore::RemoveTree(environment_.disk, scratch_);
   encryption::EncryptedFiles files(environment_.disk);
-  if (environment_.is_encrypted) {
-    encryption::KeyRing ring;
-    KEEL_RETURN_IF_ERROR(ring.AddRandomKey());
-    files.Enable(std::move(ring), {scratch_});
-  }
+  if (environment_.is_encrypted) KEEL_RETURN_IF_ERROR(files.EnableWithRandomKey(scratch_));
   const restore::RestoreOptions member{
       .files = &files,
       .clock = environment_.clock,

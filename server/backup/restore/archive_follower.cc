@@ -19,7 +19,9 @@ constexpr uint64_t kRemotePollMs = 1'000;
 }  // namespace
 
 ArchiveFollower::ArchiveFollower(RestoreOptions scratch, backup::Archive archive)
-    : scratch_(std::move(scratch)), archive_(std::move(archive)) {}
+    : files_(scratch.files), scratch_(std::move(scratch)), archive_(std::move(archive)) {
+  scratch_.files = &files_;
+}
 
 ArchiveFollower::~ArchiveFollower() { Close(); }
 
@@ -46,6 +48,7 @@ Result<bool> ArchiveFollower::OpenStore(Revision needed) {
     KEEL_ASSIGN_OR_RETURN(const auto file, backup::OpenBase(archive_, *base));
     if (!needed.IsNone() && file->summary().compacted > needed) continue;
     Close();
+    KEEL_RETURN_IF_ERROR(files_.EnableWithRandomKey(scratch_.data_dir));
     KEEL_ASSIGN_OR_RETURN(BuiltState built, BuildState(scratch_, file.get(), scratch_.data_dir));
     KEEL_RETURN_IF_ERROR(backup::CheckBaseState(*base, built.findings.state));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(built.engine)));

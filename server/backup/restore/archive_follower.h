@@ -12,6 +12,7 @@
 #include "server/backup/archive/archive_reader.h"
 #include "server/backup/restore/restore.h"
 #include "server/backup/restore/space_reclaimer.h"
+#include "server/storage/encryption/encrypted_files.h"
 
 namespace keel::node {
 class StateMachine;
@@ -22,7 +23,7 @@ namespace keel::restore {
 class ArchiveFollower {
  public:
   // The follower builds its store in `scratch.data_dir`. It deletes that directory before and
-  // after.
+  // after, and encrypts it with a key that exists only in memory.
   ArchiveFollower(RestoreOptions scratch, backup::Archive archive);
   ~ArchiveFollower();
 
@@ -51,7 +52,8 @@ class ArchiveFollower {
   // Returns whether a newer base has the needed changes, and opens the store there.
   [[nodiscard]] Result<bool> OpenStore(Revision needed);
 
-  const RestoreOptions scratch_;
+  encryption::EncryptedFiles files_;
+  RestoreOptions scratch_;
   backup::Archive archive_;
   uint64_t refreshed_ms_ = scratch_.clock->MonotonicMs();
   std::optional<backup::ArchiveReader> reader_;

@@ -202,6 +202,8 @@ Result<RestoredPoint> RebuildState(const RestorePlan& plan, const RestoreOptions
 Builder BuilderOfArchive(const RestorePlan& plan, RestoredPoint* point) {
   return
       [&plan, point](const RestoreOptions& options, const std::string& root) -> Result<OldState> {
+        KEEL_RETURN_IF_ERROR(
+            CheckEncryptionAtRest(options, plan.archive->catalogue().has_encryption_at_rest));
         KEEL_ASSIGN_OR_RETURN(*point, RebuildState(plan, options, root));
         return OldState{plan.archive->catalogue().cluster_id, HexNumber(point->at.state_hash)};
       };

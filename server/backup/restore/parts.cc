@@ -14,6 +14,7 @@
 #include "kv/snapshot/store_directory.h"
 #include "kv/store/standby.h"
 #include "kv/store/switchover.h"
+#include "kv/table/skip_ids.h"
 #include "server/backup/restore/staging_directory.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/envelope.h"
@@ -26,6 +27,12 @@ namespace {
 
 // The batches of several syncs can wait in memory, and a rehearsal runs beside a member.
 constexpr size_t kSyncEveryBytes = size_t{4} << 20;
+
+// A builder may not have known the last change of the setting.
+Status CheckStateMayBePlain(const RestoreOptions& options, kv::Engine* engine) {
+  KEEL_ASSIGN_OR_RETURN(const kv::Settings settings, kv::Settings::Load(engine));
+  return CheckEncryptionAtRest(options, settings.has_encryption_at_rest());
+}
 
 Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   using kv::layout::NameKey;
@@ -76,6 +83,16 @@ Revision FirstRevision(const RestoreOptions& options, Revision known) {
   return now > known ? now : known + now.value();
 }
 
+uint64_t CountSkippedIds(const RestoreOptions& options, const backup::Catalogue& successor) {
+  std::set<uint64_t> others;
+  for (const backup::Head& head : options.heads) {
+    if (options.widens_skip && head.catalogue().family_id == successor.family_id)
+      others.insert(head.catalogue().cluster_id);
+  }
+  for (const backup::Ancestor& ancestor : successor.ancestors) others.erase(ancestor.cluster_id);
+  return options.skipped_ids * (others.size() + 1);
+}
+
 // Returns the new cluster's first catalogue, and sets its revision above those of its family.
 Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id,
                                   kv::Engine* engine, Restored* restored) {
@@ -88,15 +105,18 @@ Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id
   // Members that each restore for themselves must get the same state.
   if (options.is_alone) successor.ancestors.back().restored_ms = options.clock->WallMs();
   restored->family_id = successor.family_id;
+  restored->skipped_ids = CountSkippedIds(options, successor);
   const Revision newest = backup::ReplaceFamily(options.heads, &successor);
   restored->revision =
       FirstRevision(options, std::max({newest, restored->old_revision, options.known_revision}));
   return successor;
 }
 
-// A candidate may have been aborted after the backup, and instances would take it at once. Only a
-// store without a fence and of no standby takes the deletions.
-Status EndReleases(const RestoreOptions& options, std::unique_ptr<kv::Engine> engine) {
+// Allows for the writes that the backup lacks. They may have taken numbers, or aborted a candidate
+// that instances would now take at once. Only a store without a fence and of no standby takes the
+// corrections.
+Status CorrectKeys(const RestoreOptions& options, std::unique_ptr<kv::Engine> engine,
+                   Restored* restored) {
   KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
   KEEL_RETURN_IF_ERROR(kv::MakeRestored(engine.get(), {.bump_revision = 0,
                                                        .mark_compacted = false,
@@ -106,18 +126,27 @@ Status EndReleases(const RestoreOptions& options, std::unique_ptr<kv::Engine> en
   KEEL_ASSIGN_OR_RETURN(
       const auto machine,
       node::StateMachine::Open({.version_max = options.version_max}, std::move(engine)));
-  kv::Command command{.origin = kv::Origin::OfCluster()};
-  command.origin.note = "recovery: a restore ends all releases";
-  for (const char* prefix : {releases::kReleasesPrefix, releases::kCandidatesPrefix}) {
-    command.operation = kv::DeleteRangeOp{.keys = kv::PrefixRange(prefix)};
+  const auto apply = [&](kv::Operation operation, const std::string& reason) {
+    kv::Command command{.origin = kv::Origin::OfCluster(), .operation = std::move(operation)};
+    command.origin.note = "recovery: " + reason;
     const std::string encoded = kv::EncodeCommand(command);
     const node::Envelope envelope{.id = {}, .stamped_ms = state.clock.time_ms, .command = encoded};
     const raft::Entry entry{.term = state.applied_term,
                             .index = machine->store().state().applied.Next(),
                             .kind = raft::EntryKind::kCommand,
                             .payload = node::EncodeEnvelopes({&envelope, 1}).front()};
-    KEEL_RETURN_IF_ERROR(machine->Apply({&entry, 1}).status());
+    return machine->Apply({&entry, 1}).status();
+  };
+  for (const char* prefix : {releases::kReleasesPrefix, releases::kCandidatesPrefix}) {
+    KEEL_RETURN_IF_ERROR(
+        apply(kv::DeleteRangeOp{.keys = kv::PrefixRange(prefix)}, "a restore ends all releases"));
   }
+  KEEL_ASSIGN_OR_RETURN(const std::vector<kv::PutOp> counters,
+                        kv::PlanSkippedIds(*machine->view(), restored->skipped_ids));
+  const Revision before = machine->store().state().revision;
+  for (const kv::PutOp& put : counters)
+    KEEL_RETURN_IF_ERROR(apply(put, "a restore skips the numbers of lost writes"));
+  restored->raised_tables = machine->store().state().revision - before;
   return machine->Sync();
 }
 
@@ -174,9 +203,18 @@ Result<BuiltState> BuildState(const RestoreOptions& options, backup::SnapshotFil
 
 Builder BuilderOfSnapshot(backup::SnapshotFileReader* file) {
   return [file](const RestoreOptions& options, const std::string& root) -> Result<OldState> {
+    KEEL_RETURN_IF_ERROR(CheckEncryptionAtRest(options, file->header().has_encryption_at_rest));
     KEEL_RETURN_IF_ERROR(BuildState(options, file, root).status());
     return OldState{file->summary().cluster_id, file->summary().sum};
   };
+}
+
+Status CheckEncryptionAtRest(const RestoreOptions& options, bool was_encrypted) {
+  if (!was_encrypted || !options.encryption_key.empty() || options.drops_encryption) return {};
+  return FailedPrecondition(
+      "the cluster has encryption at rest, and this member would store its data in plain text: "
+      "give it any key with --encryption-key-file or --encryption-key-command, or add "
+      "--drop-encryption");
 }
 
 Status CheckInitialCluster(const RestoreOptions& options) {
@@ -213,6 +251,7 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
   KEEL_ASSIGN_OR_RETURN(auto engine, OpenState(inner, root));
   KEEL_ASSIGN_OR_RETURN(member.cluster.version,
                         node::CheckVersion(engine.get(), options.version_max));
+  KEEL_RETURN_IF_ERROR(CheckStateMayBePlain(options, engine.get()));
   KEEL_ASSIGN_OR_RETURN(const RestoreOptions::OldCluster former, ReadOldCluster(engine.get()));
   if (options.on_verified) KEEL_RETURN_IF_ERROR(options.on_verified(former));
   if (options.choose_keys) {
@@ -237,19 +276,21 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
         member.cluster.replaced.insert(head.catalogue().cluster_id);
     }
   }
-  KEEL_RETURN_IF_ERROR(EndReleases(options, std::move(engine)));
+  KEEL_RETURN_IF_ERROR(CorrectKeys(options, std::move(engine), &restored));
   KEEL_ASSIGN_OR_RETURN(engine, OpenState(inner, root));
   KEEL_ASSIGN_OR_RETURN(const kv::StoreState ended, kv::ReadStoreState(engine.get()));
   restored.revision = std::max(restored.revision, ended.revision);
-  KEEL_RETURN_IF_ERROR(
-      kv::MakeRestored(engine.get(), {.bump_revision = restored.revision - ended.revision,
-                                      .mark_compacted = options.mark_compacted,
-                                      .applied = kRestoredBase.index,
-                                      .applied_term = kRestoredBase.term,
-                                      .membership = member.cluster.ConfigEntry(),
-                                      .catalogue = backup::EncodeCatalogue(catalogue),
-                                      .is_read_only = options.is_read_only,
-                                      .keeps_archive = options.replaces}));
+  KEEL_RETURN_IF_ERROR(kv::MakeRestored(
+      engine.get(),
+      {.bump_revision = restored.revision - ended.revision,
+       .mark_compacted = options.mark_compacted,
+       .applied = kRestoredBase.index,
+       .applied_term = kRestoredBase.term,
+       .membership = member.cluster.ConfigEntry(),
+       .catalogue = backup::EncodeCatalogue(catalogue),
+       .is_read_only = options.is_read_only,
+       .keeps_archive = options.replaces,
+       .has_encryption_at_rest = options.is_alone && !options.encryption_key.empty()}));
   return member;
 }
 

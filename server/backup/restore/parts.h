@@ -43,6 +43,9 @@ struct OldState {
 using Builder = std::function<Result<OldState>(const RestoreOptions&, const std::string& root)>;
 [[nodiscard]] Builder BuilderOfSnapshot(backup::SnapshotFileReader* file);
 
+// Returns FAILED_PRECONDITION if the restore would write the data of a cluster with encryption at
+// rest in plain text, and was not told to. A builder calls it before it writes anything.
+[[nodiscard]] Status CheckEncryptionAtRest(const RestoreOptions& options, bool was_encrypted);
 // Returns INVALID_ARGUMENT unless --initial-cluster lets this member restore.
 [[nodiscard]] Status CheckInitialCluster(const RestoreOptions& options);
 

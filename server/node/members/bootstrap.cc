@@ -51,6 +51,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_member(description.member.value());
   message.set_name(description.name);
   message.set_phase(static_cast<uint32_t>(description.phase));
+  message.set_has_encryption_at_rest(description.has_encryption_at_rest);
   message.set_config(description.config);
   message.set_version_max(description.version_max);
   message.set_report(description.report);
@@ -76,6 +77,7 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .member = NodeId(message.member()),
       .name = message.name(),
       .phase = static_cast<MemberPhase>(message.phase()),
+      .has_encryption_at_rest = message.has_encryption_at_rest(),
       .client_urls = {message.client_urls().begin(), message.client_urls().end()},
       .config = message.config(),
       .report = message.report(),

@@ -37,6 +37,7 @@ struct MemberDescription {
   NodeId member;
   std::string name;
   MemberPhase phase = MemberPhase::kNew;
+  bool has_encryption_at_rest = false;  // the setting of the cluster
   std::vector<std::string> client_urls;
   // The config and membership of a running member, encoded as the payload of a config entry.
   // Members that join the cluster use it.

@@ -185,7 +185,8 @@ JoiningMember FirstStart::Self() const {
           .peer_urls = config_.initial_advertise_peer_urls,
           .token = config_.token,
           .data_dir = environment_.absolute_data_dir,
-          .has_own_ca = config_.has_own_ca()};
+          .has_own_ca = config_.has_own_ca(),
+          .has_encryption_key = config_.has_encryption_key()};
 }
 
 bool FirstStart::CountsOnSelf(const node::MemberDescription& other) const {

@@ -80,6 +80,9 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .own_id = own_id,
               .is_read_only = config_.setting_flags.contains(kv::Setting::kReadOnly) &&
                               config_.setting_flags.at(kv::Setting::kReadOnly) == "true",
+              .skipped_ids = config_.restore_choices.skipped_ids,
+              .widens_skip = config_.restore_choices.skipped_ids == restore::kSkippedIdsDefault,
+              .drops_encryption = config_.restore_choices.drops_encryption,
               .encryption_key = encryption_key,
               .version_max = config_.program_version.version_max,
               .engine = EngineLimitsOf(config_.limits)};
@@ -109,6 +112,10 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
   KEEL_RETURN_IF_ERROR(options_.files->CreateDirectory(staging_));
   KEEL_ASSIGN_OR_RETURN(const auto file, OpenSnapshot(config_.restore_from, options_.keys, access));
   KEEL_RETURN_IF_ERROR(file == nullptr ? BuildFromArchive() : BuildFromSnapshot(file.get()));
+  KEEL_LOG(kInfo, "ids_skipped")
+      .Number("ids", member_->restored.skipped_ids)
+      .Number("tables", member_->restored.raised_tables)
+      .Text("msg", "plain counters are not raised; --read-only gives you the time for that");
   KEEL_RETURN_IF_ERROR(options_.files->SyncDirectory(staging_));
   return options_.files->SyncDirectory(config_.data_dir);
 }

@@ -54,6 +54,13 @@ Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMe
         });
     if (!has_our_address) continue;
     if (!member.name.empty()) return RefuseLostDirectory(member, answer, self);
+    if (answer.has_encryption_at_rest && !self.has_encryption_key) {
+      return FailedPrecondition(
+          "the cluster has encryption at rest, and this member would store its data in plain text: "
+          "give it any key with --encryption-key-file or --encryption-key-command, or run `keelctl "
+          "settings reset encryption-at-rest" +
+          node::EndpointsFlagOf(answer) + "`");
+    }
     return Identity{member.id, answer.cluster_id};
   }
   return Unavailable(

@@ -22,6 +22,7 @@ struct JoiningMember {
   std::string token;
   std::string data_dir;  // for error messages
   bool has_own_ca = false;
+  bool has_encryption_key = false;
 };
 // Returns FAILED_PRECONDITION, with what to do, if this member can never join. Returns UNAVAILABLE
 // if the answering member does not know this one yet; then ask again, or ask another member.

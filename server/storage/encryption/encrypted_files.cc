@@ -29,6 +29,13 @@ void EncryptedFiles::Enable(KeyRing ring, const std::vector<std::string>& direct
   for (const std::string& directory : directories) prefixes_.push_back(directory + "/");
 }
 
+Status EncryptedFiles::EnableWithRandomKey(const std::string& directory) {
+  KeyRing ring;
+  KEEL_RETURN_IF_ERROR(ring.AddRandomKey());
+  Enable(std::move(ring), {directory});
+  return {};
+}
+
 bool EncryptedFiles::IsEncrypted(const std::string& path) const {
   return std::any_of(prefixes_.begin(), prefixes_.end(),
                      [&](const std::string& prefix) { return path.starts_with(prefix); });

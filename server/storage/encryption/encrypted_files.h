@@ -37,6 +37,9 @@ class EncryptedFiles final : public FileSystem {
   // Encrypts the files whose paths begin with one of `directories` and a slash. Must be called
   // before another thread uses this object.
   void Enable(KeyRing ring, const std::vector<std::string>& directories);
+  // The same for temporary files, with a key that exists only in this object. So nobody can read
+  // what a killed process leaves behind.
+  Status EnableWithRandomKey(const std::string& directory);
 
   // Opening returns DATA_LOSS if a file has content, but no valid header or an unknown key.
   Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,

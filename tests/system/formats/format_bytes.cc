@@ -152,7 +152,8 @@ void PrintOtherCommands() {
                                 .source_revision = Revision(9),
                                 .complete_at_ms = 10};
   PrintCommand("command/copy", kv::EncodeUpdate(update, 1'000).front());
-  PrintCommand("command/promote", kv::PromoteOp{.bump_revision = 2, .holds_leases = true});
+  PrintCommand("command/promote",
+               kv::PromoteOp{.bump_revision = 2, .holds_leases = true, .skipped_ids = 3});
   PrintCommand("command/fence", kv::FenceOp{.fence = kv::Fence::kWrites, .target_id = 2});
   PrintCommand("command/release", kv::ReleaseLeasesOp());
   PrintCommand(

@@ -122,10 +122,15 @@ def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
     flags = "--", f"--encryption-key-file={key}"
     a, = site.start("a", *flags)
     b.join(a.invite(), fails="--encryption-key-file=FILE")
+    b.join(a.invite(), "--read-replica", "--", "--encryption-key-file=", fails="--encryption-key-file=FILE")
     b.join(a.invite(), *flags)
     a.ctl("snapshot", "save", backup, f"--key-file={key}")
     restore = backup, f"--key-file={key}"
+    site["c"].restore(*restore, fails="--drop-encryption")
     site["c"].restore(*restore, *flags)
+    site["d"].join(site["c"].invite(), "--read-replica", fails="--drop-encryption")
+    site["d"].join(site["c"].invite(), "--read-replica", "--drop-encryption")
+    site["e"].join(site["c"].invite(), "--read-replica")
 
 
 def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld):

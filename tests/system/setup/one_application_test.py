@@ -88,8 +88,8 @@ def test_orders_config_and_services_outlast_a_release_a_restore_and_a_promotion(
     standby.ctl("settings", "set", "max-txn-ops", "77")
     standby.ctl("history", "keep", "stale/", "--for=1d")
     restored.ctl("settings", "set", "archive-retention", "1h")
-    source = [f"--from-{flag}={restored.folder}/{name}.pem" for flag, name in (("cacert", "ca"), ("cert", "root"), ("key", "root"))]
-    with running("standby", "follow", f"--from=https://{restored.endpoint}", *source, f"--work-dir={site.folder}/work", **as_root(standby)):
+    restored.add_app("second-site", "--standby")
+    with running("standby", "follow", f"--from-login={site.folder}/second-site", f"--work-dir={site.folder}/work", **as_root(standby)):
         wait_for("the standby has the rule", lambda: CONFIG in kept_rules(standby))
         restored.ctl("history", "keep", "later/", "--for=1d")
         wait_for("it follows the rules", lambda: "later/" in kept_rules(standby))

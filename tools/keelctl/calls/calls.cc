@@ -77,15 +77,19 @@ std::unique_ptr<keel::Client> MakeClientWithSession(const CallsOptions& options)
   return std::make_unique<keel::Client>(std::move(out));
 }
 
-Calls::Calls(CallsOptions options)
-    : options_(std::move(options)), client_([this] {
-        keel::Options out = ToClientOptions(options_);
-        out.balance = keel::Balance::kPickFirst;
-        out.exactly_once = options_.exactly_once;
-        const interrupt::BlockedSignals blocked;
-        return std::make_unique<keel::Client>(std::move(out));
-      }()) {}
+Calls::Calls(CallsOptions options) : options_(std::move(options)) {
+  SetEndpoints(options_.endpoints);
+}
 Calls::~Calls() = default;
+
+void Calls::SetEndpoints(std::vector<std::string> endpoints) {
+  options_.endpoints = std::move(endpoints);
+  keel::Options out = ToClientOptions(options_);
+  out.balance = keel::Balance::kPickFirst;
+  out.exactly_once = options_.exactly_once;
+  const interrupt::BlockedSignals blocked;
+  client_ = std::make_unique<keel::Client>(std::move(out));
+}
 
 Status Calls::CheckSettings() const {
   if (options_.endpoints.empty()) return InvalidArgument("no endpoint is given");

@@ -69,6 +69,9 @@ class Calls {
  public:
   explicit Calls(CallsOptions options);
   ~Calls();
+
+  // Replaces the client. Requires that no call, stream or watcher of it is open.
+  void SetEndpoints(std::vector<std::string> endpoints);
   Calls(const Calls&) = delete;
   Calls& operator=(const Calls&) = delete;
 
@@ -112,8 +115,8 @@ class Calls {
   [[nodiscard]] Result<std::string> Await(const std::string& endpoint, std::string_view method,
                                           const Message& request, const Limits& limits);
 
-  const CallsOptions options_;
-  const std::unique_ptr<keel::Client> client_;
+  CallsOptions options_;
+  std::unique_ptr<keel::Client> client_;
 };
 
 enum class ReadOutcome : uint8_t { kMessage, kEnded, kTimeout, kInterrupted };

@@ -9,6 +9,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/standby/login.h"
 #include "tools/keelctl/standby/rule_copier.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -143,6 +144,7 @@ Status Copier::Resume() {
   if (IsPromoted(standby)) return AlreadyExists(kPromoted);
   KEEL_ASSIGN_OR_RETURN(source_id_, BlameSource(source_.ReadId()));
   KEEL_RETURN_IF_ERROR(CheckTarget(standby, source_id_));
+  KEEL_RETURN_IF_ERROR(CheckEncryption(standby));
   has_begun_ = true;
   if (standby.is_standby()) standby_id_ = standby.header().cluster_id();
   part_bytes_max_ = standby.part_bytes_max();
@@ -154,6 +156,20 @@ Status Copier::Resume() {
   KEEL_RETURN_IF_ERROR(BlameSource(source_.CheckHistory(*target_, revision_)));
   is_resumed_ = true;
   return {};
+}
+
+// A standby that has the data already goes on, because stopping it would protect nothing.
+Status Copier::CheckEncryption(const api::StandbyResponse& standby) {
+  const auto found = ReadEncryptionAtRest(source_.calls(), *target_);
+  // A switch that was interrupted has fenced the source, and downloads no image.
+  if (HasReason(found.status(), ApiError::kFenced)) return source_.EncryptDownloads();
+  KEEL_RETURN_IF_ERROR(found.status());
+  if (const Status bad = found->Check(); !bad.ok() && !options_.drops_encryption) {
+    if (!standby.is_standby()) return bad;
+    terminal_.Note("Warning: " + std::string(bad.message()));
+  }
+  // Otherwise the image stays plain, so that the next run can go on with it.
+  return found->at_source || found->at_target ? source_.EncryptDownloads() : Status();
 }
 
 Status Copier::Load(const api::StandbyResponse& standby) {
@@ -208,7 +224,18 @@ Status Copier::TryRound(Round round) {
     KEEL_RETURN_IF_ERROR(CopyChanges(head));
   }
   CopyRules();
+  if (round == Round::kFollow && !options_.login_directory.empty()) FollowMembers();
   return {};
+}
+
+// Each host of the source is replaced sooner or later. A failure waits for the next round.
+void Copier::FollowMembers() {
+  const std::vector<std::string> voters = ReadVoterUrls(source_.calls());
+  if (voters.empty() || voters == source_.calls().options().endpoints) return;
+  source_.SetEndpoints(voters);
+  is_resumed_ = false;
+  if (const Status saved = SaveEndpoints(options_.login_directory, voters); !saved.ok())
+    terminal_.Note("Warning: cannot save the source's new endpoints: " + DescribeFailure(saved));
 }
 
 // The data matters more, so a failure does not stop the copy.

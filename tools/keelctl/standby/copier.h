@@ -26,6 +26,9 @@ class Copier {
     CallsOptions target;
     std::string source_user;
     std::string source_password;
+    // If this is not empty, the copier follows the members of the source, and saves them there.
+    std::string login_directory = {};
+    bool drops_encryption = false;
   };
   Copier(Source* source, Options options, Terminal* terminal);
 
@@ -48,10 +51,12 @@ class Copier {
   [[nodiscard]] Result<api::StandbyResponse> Connect();
   [[nodiscard]] bool IsPromoted(const Result<api::StandbyResponse>& standby) const;
   Status Resume();
+  Status CheckEncryption(const api::StandbyResponse& standby);
   Status Load(const api::StandbyResponse& standby);
   Status TryRound(Round round);
   Status CopyChanges(const Source::Head& head);
   void CopyRules();
+  void FollowMembers();
   Status CopyLeases(kv::SourceUpdate* update);
   // Adds those of the leases to the update that the standby may not have yet.
   Status AddNewLeases(std::vector<kv::LeaseId> ids, kv::SourceUpdate* update);

@@ -13,6 +13,7 @@ namespace keel::ctl {
 namespace {
 
 const Limits kAgain{.is_idempotent = true};
+constexpr std::string_view kEncryptionSetting = "encryption-at-rest";
 
 // Returns whether it has changed a setting.
 Result<bool> CopySettings(const api::SettingsResponse& source, Calls& target) {
@@ -24,7 +25,8 @@ Result<bool> CopySettings(const api::SettingsResponse& source, Calls& target) {
   for (const Setting& wanted : source.settings()) {
     const std::string& name = wanted.name();
     // These describe one site.
-    if (name.starts_with("archive") || name == "quota-backend-bytes" || name == "read-only")
+    if (name.starts_with("archive") || name == "quota-backend-bytes" || name == "read-only" ||
+        name == kEncryptionSetting)
       continue;
     const auto old = std::ranges::find(present.settings(), name, &Setting::name);
     if (old == present.settings().end() || old->value() == wanted.value()) continue;
@@ -59,7 +61,31 @@ Status WriteRule(Calls& target, const std::string& prefix, const Rules::mapped_t
   return target.Any<api::KeepResponse>(method::kKeepHistory, keep, kAgain).status();
 }
 
+Result<bool> HasEncryptionAtRest(Calls& calls) {
+  const auto reply =
+      calls.Any<api::SettingsResponse>(method::kListSettings, api::ListSettingsRequest(), kAgain);
+  if (reply.status().code() == Code::kUnimplemented) return false;
+  KEEL_RETURN_IF_ERROR(reply.status());
+  return std::ranges::any_of(reply->settings(), [](const auto& setting) {
+    return setting.name() == kEncryptionSetting && setting.value() == "true";
+  });
+}
+
 }  // namespace
+
+Status EncryptionAtRest::Check() const {
+  if (!at_source || at_target) return {};
+  return FailedPrecondition(
+      "the source has encryption at rest, and the target stores its data in plain text: restart "
+      "the target's members with --encryption-key-file, or add --drop-encryption");
+}
+
+Result<EncryptionAtRest> ReadEncryptionAtRest(Calls& source, Calls& target) {
+  EncryptionAtRest found;
+  KEEL_ASSIGN_OR_RETURN(found.at_source, HasEncryptionAtRest(source));
+  KEEL_ASSIGN_OR_RETURN(found.at_target, HasEncryptionAtRest(target));
+  return found;
+}
 
 Result<bool> CopyRules(Calls& source, Calls& target) {
   const auto settings =

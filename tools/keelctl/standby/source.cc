@@ -65,7 +65,14 @@ Result<uint64_t> Source::ReadId() {
 Result<Source::Image> Source::ReadImage(bool resumes) {
   const bool is_kept = resumes && OpenSnapshot(ImagePath(), false).ok();
   KEEL_ASSIGN_OR_RETURN(const auto database, OpenSnapshot(ImagePath(), !is_kept));
-  return Image{.contents = database, .is_repeatable = is_kept};
+  // A snapshot of etcd may still have versions that a compaction is about to delete.
+  return Image{.contents = database, .is_repeatable = is_kept || !is_etcd_};
+}
+
+Status Source::EncryptDownloads() {
+  if (!encrypts_) KEEL_RETURN_IF_ERROR(files_.EnableWithRandomKey(work_directory_));
+  encrypts_ = true;
+  return {};
 }
 
 void Source::RemoveDownloads() {
@@ -182,6 +189,7 @@ Result<std::optional<Source::AuthVersion>> Source::ReadAuthVersion() {
 }
 
 Result<kv::CopiedAuth> Source::ReadAuth() {
+  KEEL_RETURN_IF_ERROR(EncryptDownloads());
   const auto database = OpenSnapshot(UsersPath(), true);
   (void)files_.Remove(UsersPath());
   KEEL_RETURN_IF_ERROR(database.status());

@@ -15,6 +15,7 @@
 #include "base/fs/posix_file_system.h"
 #include "keel/watch.h"
 #include "net/io/system_clock.h"
+#include "server/storage/encryption/encrypted_files.h"
 #include "tools/etcd_import/store_image.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
@@ -39,6 +40,8 @@ class Source {
   };
   // `resumes` says that the standby has a part of an earlier image.
   [[nodiscard]] Result<Image> ReadImage(bool resumes);
+  // Encrypts all further downloads with a key that exists only in memory.
+  Status EncryptDownloads();
   // Also removes those of an earlier run that was killed, because they hold the source's secrets.
   void RemoveDownloads();
 
@@ -70,6 +73,10 @@ class Source {
   [[nodiscard]] Result<std::optional<AuthVersion>> ReadAuthVersion();
   [[nodiscard]] Result<kv::CopiedAuth> ReadAuth();
   [[nodiscard]] Calls& calls() const { return calls_; }
+  void SetEndpoints(const std::vector<std::string>& endpoints) {
+    watcher_.reset();
+    calls_.SetEndpoints(endpoints);
+  }
 
  private:
   [[nodiscard]] std::string UsersPath() const;
@@ -83,7 +90,9 @@ class Source {
   const std::string work_directory_;
   uint64_t id_ = 0;
   bool is_etcd_ = false;
-  PosixFileSystem files_;
+  PosixFileSystem disk_;
+  encryption::EncryptedFiles files_{&disk_};
+  bool encrypts_ = false;
   net::SystemClock clock_;
   std::optional<keel::Watcher> watcher_;
   Revision watched_;  // the last revision that the watcher has returned

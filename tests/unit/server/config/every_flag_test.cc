@@ -78,6 +78,8 @@ const Example kExamples[] = {
     {"restore-from", "/a", "s3:/bucket"},
     {"restore-to-time", "2026-11-21T12:00:00Z", "noon", "--restore-from=/a"},
     {"restore-to-revision", "7", "-1", "--restore-from=/a"},
+    {"restore-skip-ids", "0", "-1", "--restore-from=/a"},
+    {"drop-encryption", "true", "2", "--restore-from=/a"},
     {"max-request-bytes", "1", "0"},
     {"max-key-bytes", "1", "0"},
     {"max-txn-ops", "1", "0"},

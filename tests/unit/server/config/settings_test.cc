@@ -27,6 +27,10 @@ kv::SettingsOp SetTo(Setting id, const std::string& text) {
 
 TEST(Settings, HaveTheNamesAndDefaultsOfTheFlags) {
   for (const kv::SettingInfo& info : kv::kSettings) {
+    if (info.id == Setting::kEncryptionAtRest) {
+      EXPECT_EQ(info.default_text, "false");
+      continue;
+    }
     if (info.rule == kv::FlagRule::kNone) {
       const std::map<Setting, uint64_t> defaults = {
           {Setting::kMaxKeptHistoryBytes, kv::kKeptHistoryBytesDefault},

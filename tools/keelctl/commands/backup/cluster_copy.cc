@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/standby/login.h"
 #include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
@@ -21,10 +22,14 @@ CallsOptions TargetOptions(const CommandContext& context) {
   return options;
 }
 
-CallsOptions SourceOptions(const CommandContext& context) {
+Result<CallsOptions> SourceOptions(const CommandContext& context) {
   const FlagValues& flags = context.flags();
+  const std::string& directory = flags.Text("from-login");
+  if (!context.words().empty() || (flags.Text("from").empty() && directory.empty()))
+    return InvalidArgument("give --from ENDPOINTS or --from-login DIRECTORY, and no arguments");
   CallsOptions options = TargetOptions(context);
-  options.endpoints = Split(flags.Text("from"), ',');
+  if (!directory.empty()) KEEL_RETURN_IF_ERROR(UseLogin(directory, &options));
+  if (!flags.Text("from").empty()) options.endpoints = Split(flags.Text("from"), ',');
   options.avoid_fenced = false;  // a switchover fences the source, and then finishes the copy
   if (flags.IsSet("from-cacert") || flags.IsSet("from-cert") || flags.IsSet("from-key")) {
     options.tls = {.certificate_file = flags.Text("from-cert"),
@@ -38,11 +43,16 @@ CallsOptions SourceOptions(const CommandContext& context) {
   return options;
 }
 
-Copier::Options CopierOptions(const CommandContext& context) {
-  const CallsOptions source = SourceOptions(context);
-  return {.target = TargetOptions(context),
-          .source_user = source.user,
-          .source_password = source.password};
+Copier::Options CopierOptions(const CommandContext& context, const CallsOptions& source) {
+  const CallsOptions target = TargetOptions(context);
+  // A standby's login is no root, so it is of no use at the target.
+  const CallsOptions& root = context.flags().Text("from-login").empty() ? source : target;
+  return {.target = target,
+          .source_user = root.user,
+          .source_password = root.password,
+          .login_directory =
+              context.flags().Text("from").empty() ? context.flags().Text("from-login") : "",
+          .drops_encryption = context.flags().Switch("drop-encryption")};
 }
 
 ExitCode FailToCopy(const CommandContext& context, const Status& status) {
@@ -63,10 +73,11 @@ ExitCode FollowUntilPromoted(CommandContext& context, Copier* copier) {
   return ExitCode::kSuccess;
 }
 
-Status Promote(Calls& calls, uint64_t bump_revision, bool holds_leases) {
+Status Promote(Calls& calls, const kv::PromoteOp& op) {
   api::PromoteRequest request;
-  request.set_bump_revision(bump_revision);
-  request.set_holds_leases(holds_leases);
+  request.set_bump_revision(op.bump_revision);
+  request.set_holds_leases(op.holds_leases);
+  request.set_skipped_ids(op.skipped_ids);
   const Status promoted =
       calls
           .Any<api::StandbyResponse>(method::kStandbyPromote, request,

@@ -17,6 +17,9 @@ inline constexpr Flag kFromFlag = {"from", 0, FlagKind::kText, "",
                                    "the endpoints of the source, separated by commas"};
 inline constexpr Flag kToFlag = {"to", 0, FlagKind::kText, "",
                                  "the endpoints of the new Keel cluster (default: --endpoints)"};
+inline constexpr Flag kFromLoginFlag = {
+    "from-login", 0, FlagKind::kText, "",
+    "the directory from `keelctl app add --standby` at the source; it also has the endpoints"};
 inline constexpr Flag kFromCaFlag = {
     "from-cacert", 0, FlagKind::kText, "",
     "the CA of the source, if it does not use --cacert, --cert and --key"};
@@ -29,8 +32,10 @@ inline constexpr Flag kFromUserFlag = {
     "username:password at the source, if the standby still has an older password"};
 
 [[nodiscard]] CallsOptions TargetOptions(const CommandContext& context);
-[[nodiscard]] CallsOptions SourceOptions(const CommandContext& context);
-[[nodiscard]] Copier::Options CopierOptions(const CommandContext& context);
+// Also checks the arguments of the command.
+[[nodiscard]] Result<CallsOptions> SourceOptions(const CommandContext& context);
+[[nodiscard]] Copier::Options CopierOptions(const CommandContext& context,
+                                            const CallsOptions& source);
 
 inline constexpr Flag kWorkDirFlag = {"work-dir", 0, FlagKind::kText, "keel-copy",
                                       "the directory for a temporary copy of the source"};
@@ -64,7 +69,7 @@ class WorkDirectory {
 ExitCode FailToCopy(const CommandContext& context, const Status& status);
 ExitCode FollowUntilPromoted(CommandContext& context, Copier* copier);
 // Succeeds if the cluster is no standby in the end, even if the reply to the promotion was lost.
-Status Promote(Calls& calls, uint64_t bump_revision, bool holds_leases);
+Status Promote(Calls& calls, const kv::PromoteOp& op);
 Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id);
 
 // Returns a command for the cluster that `options` reach. It asks for the password.

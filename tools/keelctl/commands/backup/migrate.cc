@@ -11,10 +11,12 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/cluster_copy.h"
+#include "tools/keelctl/commands/takeover_flags.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
+#include "tools/keelctl/standby/rule_copier.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -23,8 +25,8 @@ namespace {
 
 class Migration {
  public:
-  explicit Migration(CommandContext* context)
-      : context_(*context), from_(SourceOptions(*context)) {}
+  Migration(CommandContext* context, const CallsOptions& source)
+      : context_(*context), from_(source) {}
 
   ExitCode Run() {
     if (context_.flags().Switch("dry-run")) {
@@ -38,7 +40,7 @@ class Migration {
     if (const Status opened = work.Open(); !opened.ok())
       return context_.Fail(ExitCode::kIo, opened.message());
     Source source(&from_, &context_.terminal(), work.path());
-    Copier copier(&source, CopierOptions(context_), &context_.terminal());
+    Copier copier(&source, CopierOptions(context_, from_.options()), &context_.terminal());
     if (const Status verified = CopyAndVerify(&copier); !verified.ok())
       return FailToCopy(context_, verified);
     if (!context_.flags().Switch("switch")) {
@@ -66,6 +68,9 @@ class Migration {
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse standby, ReadStandby(to));
     KEEL_RETURN_IF_ERROR(CheckTarget(standby, source->header().cluster_id()));
     if (!standby.is_standby()) WarnOfLongKeys(to);
+    KEEL_ASSIGN_OR_RETURN(const EncryptionAtRest encryption, ReadEncryptionAtRest(from_, to));
+    if (!standby.is_standby() && !context_.flags().Switch("drop-encryption"))
+      KEEL_RETURN_IF_ERROR(encryption.Check());
     const std::string size = HumanBytes(static_cast<uint64_t>(source->dbsize()));
     context_.Out("The source is the cluster " + Hex(source->header().cluster_id()) + ", version " +
                  source->version() + ", with " + std::to_string(count.count()) +
@@ -160,7 +165,7 @@ class Migration {
   Status PromoteIfComplete(Calls& to, int64_t fenced_revision) const {
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(to));
     if (!target.is_standby() || target.header().revision() == fenced_revision) {
-      return Promote(to, 0, /*holds_leases=*/false);
+      return Promote(to, {});
     }
     return FailedPrecondition("the target lacks writes of the fenced source: run `" +
                               CommandFor(from_.options(), "switchover undo") +
@@ -236,7 +241,7 @@ class Migration {
     KEEL_RETURN_IF_ERROR(
         from_.Any<pb::AlarmResponse>(method::kAlarm, alarm, {.is_idempotent = true}).status());
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kFinal));
-    return Promote(copier->target(), 0, /*holds_leases=*/true);
+    return Promote(copier->target(), {.holds_leases = true});
   }
 
   [[nodiscard]] std::string DescribeComparison() const {
@@ -286,11 +291,9 @@ class Migration {
 };
 
 ExitCode RunMigrate(CommandContext& context) {
-  if (!context.words().empty() || context.flags().Text("from").empty()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "migrate takes --from ENDPOINTS, --to ENDPOINTS and no arguments");
-  }
-  return Migration(&context).Run();
+  const Result<CallsOptions> source = SourceOptions(context);
+  if (!source.ok()) return context.Fail(ExitCode::kBadArguments, source.status().message());
+  return Migration(&context, *source).Run();
 }
 
 constexpr Flag kMigrateFlags[] = {
@@ -300,11 +303,13 @@ constexpr Flag kMigrateFlags[] = {
      "in the end, make the source refuse writes and the target take them"},
     {"dry-run", 0, FlagKind::kSwitch, "false",
      "only check both clusters, and say what would be copied"},
+    kFromLoginFlag,
     kFromCaFlag,
     kFromCertFlag,
     kFromKeyFlag,
     kFromUserFlag,
     kWorkDirFlag,
+    kDropEncryptionFlag,
 };
 constexpr std::string_view kMigrateDetails =
     "Copies a running etcd or Keel into a new cluster, with revisions, history, leases and users,\n"

@@ -38,11 +38,11 @@ Status AwaitDescriptor(int descriptor, short events) {
 }
 
 // A pipe that is ready takes PIPE_BUF bytes without blocking.
-Status WriteAll(int descriptor, std::string_view bytes, size_t piece_bytes,
-                const std::string& name) {
+Status WriteAll(int descriptor, std::string_view bytes, const std::string& name) {
   while (!bytes.empty()) {
     KEEL_RETURN_IF_ERROR(AwaitDescriptor(descriptor, POLLOUT));
-    const ssize_t count = ::write(descriptor, bytes.data(), std::min(bytes.size(), piece_bytes));
+    const ssize_t count =
+        ::write(descriptor, bytes.data(), std::min<size_t>(bytes.size(), PIPE_BUF));
     if (count < 0 && errno != EINTR && errno != EAGAIN) return ErrnoStatus(errno, "write " + name);
     if (count > 0) bytes.remove_prefix(static_cast<size_t>(count));
   }
@@ -55,9 +55,7 @@ class StreamWriter final : public backup::ObjectWriter {
       : descriptor_(descriptor), name_(std::move(name)) {}
   ~StreamWriter() override { ::close(descriptor_); }
 
-  Status Append(std::string_view bytes) override {
-    return WriteAll(descriptor_, bytes, PIPE_BUF, name_);
-  }
+  Status Append(std::string_view bytes) override { return WriteAll(descriptor_, bytes, name_); }
   // The stream may lead to a file. Pipes cannot be synced.
   Status Complete() override {
     return ::fsync(descriptor_) == 0 || errno == EINVAL || errno == EROFS
@@ -171,8 +169,10 @@ Result<std::unique_ptr<ReadableFile>> SnapshotFiles::OpenSnapshot(AccessPattern 
   } else if (copy_ < 0) {
     KEEL_RETURN_IF_ERROR(CopyStream());
   }
-  return PosixFileSystem::OpenReadable("/proc/self/fd/" + std::to_string(copy_), pattern);
+  return encrypted_.OpenReadable(CopyPath(), pattern);
 }
+
+std::string SnapshotFiles::CopyPath() const { return "/proc/self/fd/" + std::to_string(copy_); }
 
 Status SnapshotFiles::CopyStream() {
   KEEL_ASSIGN_OR_RETURN(const int stream, OpenStream(address_, O_RDONLY));
@@ -196,12 +196,17 @@ Status SnapshotFiles::Copy(const std::function<Result<size_t>(uint64_t, std::spa
   copy_ = ::mkostemp(path.data(), O_CLOEXEC);
   if (copy_ < 0) return ErrnoStatus(errno, "create " + name);
   ::unlink(path.c_str());
+  KEEL_RETURN_IF_ERROR(encrypted_.EnableWithRandomKey(DirectoryOf(CopyPath())));
+  const auto file = encrypted_.OpenAppendable(CopyPath(), OpenMode::kExisting);
+  if (!file.ok()) return file.status().WithContext(name);
   Progress progress(terminal_, ProgressInBytes("received"));
   std::string buffer(kCopiedAtOnceBytes, '\0');
   for (uint64_t offset = 0;;) {
     KEEL_ASSIGN_OR_RETURN(const size_t size, read(offset, buffer));
+    const Status written =
+        size == 0 ? (*file)->Close() : (*file)->Append(std::string_view(buffer).substr(0, size));
+    if (!written.ok()) return written.WithContext(name);
     if (size == 0) return {};
-    KEEL_RETURN_IF_ERROR(WriteAll(copy_, std::string_view(buffer).substr(0, size), size, name));
     progress.Update(offset += size);
   }
 }

@@ -12,6 +12,7 @@
 #include "base/fs/posix_file_system.h"
 #include "server/backup/archive/find.h"
 #include "server/backup/store/object_store.h"
+#include "server/storage/encryption/encrypted_files.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
@@ -43,7 +44,7 @@ inline constexpr char kDiskTimeline[] = "disk";
 
 // The machine's files, among which the snapshot at `address` can be read wherever it is. Readers
 // need the end of a snapshot first, so a stream is copied to a temporary file without a name. So is
-// a file of etcd in S3, which is read in random order.
+// a file of etcd in S3, which is read in random order. The key of that file exists only in memory.
 class SnapshotFiles final : public PosixFileSystem {
  public:
   SnapshotFiles(std::string address, Terminal* terminal)
@@ -57,10 +58,13 @@ class SnapshotFiles final : public PosixFileSystem {
   [[nodiscard]] Result<std::unique_ptr<ReadableFile>> OpenSnapshot(AccessPattern pattern);
   [[nodiscard]] Status Copy(const std::function<Result<size_t>(uint64_t, std::span<char>)>& read);
   [[nodiscard]] Status CopyStream();
+  [[nodiscard]] std::string CopyPath() const;
 
   const std::string address_;
   Terminal* const terminal_;
   int copy_ = -1;
+  PosixFileSystem disk_;
+  encryption::EncryptedFiles encrypted_{&disk_};
   Status failure_;  // a stream cannot be read again
 };
 

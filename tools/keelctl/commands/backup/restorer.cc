@@ -7,7 +7,7 @@
 #include "net/io/system_clock.h"
 #include "server/backup/restore/data_exchange.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
-#include "tools/keelctl/commands/backup/takeover_flags.h"
+#include "tools/keelctl/commands/takeover_flags.h"
 #include "tools/keelctl/output/json.h"
 
 namespace keel::ctl {

@@ -25,6 +25,7 @@
 #include "tools/keelctl/commands/backup/snapshot_keys.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/commands/snapshot_saver.h"
+#include "tools/keelctl/commands/takeover_flags.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/setup/backup_keys.h"
@@ -347,6 +348,8 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
     return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
   const auto keys = KeysOf(context);
   if (!keys.ok()) return context.Fail(ExitCode::kIo, keys.status().message());
+  const auto member_key = MemberKeyOf(context);
+  if (!member_key.ok()) return context.Fail(ExitCode::kIo, member_key.status().message());
   SnapshotFiles files(context.words()[0], &context.terminal());
   net::SystemClock clock;
   const Result<std::string> initial_cluster = InitialClusterOf(context);
@@ -360,7 +363,9 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
                                   .initial_cluster = *initial_cluster,
                                   .token = flags.Text("initial-cluster-token"),
                                   .bump_revision = static_cast<uint64_t>(bump),
-                                  .mark_compacted = flags.Switch("mark-compacted")};
+                                  .mark_compacted = flags.Switch("mark-compacted"),
+                                  .drops_encryption = flags.Switch("drop-encryption"),
+                                  .encryption_key = *member_key};
   if (options.data_dir.empty()) options.data_dir = options.name + ".keel";
   auto progress = std::make_unique<Progress>(&context.terminal(), ProgressInBytes("restored"));
   options.on_progress = ShowRestoreProgress(progress.get());
@@ -411,6 +416,9 @@ constexpr Flag kSnapshotRestoreFlags[] = {
      "mark the old history as compacted, so that clients do not read it"},
     kRecoveryKeyFlag,
     kKeyFileFlag,
+    kMemberKeyFileFlag,
+    kMemberKeyCommandFlag,
+    kDropEncryptionFlag,
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
      "accept a database file of etcd that has no checksum"},
     {"with-uncommitted", 0, FlagKind::kSwitch, "false",

@@ -9,6 +9,7 @@
 #include "base/fs/read_file.h"
 #include "base/text.h"
 #include "keel/services.h"
+#include "kv/auth/auth_state.h"
 #include "net/io/url.h"
 #include "server/auth/password_hasher.h"
 #include "server/node/members/membership.h"
@@ -52,6 +53,11 @@ Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
     KEEL_RETURN_IF_ERROR(CheckServiceName(service));
     role.reads.push_back(KeyRange::Prefix(kServicesPrefix));
     role.writes.push_back(KeyRange::Prefix(kServicesPrefix + service + "/"));
+  }
+  if (flags.Switch("standby")) {
+    if (!role.reads.empty() || !role.writes.empty())
+      return InvalidArgument("a standby reads all keys and writes none: give only --standby");
+    role.reads.push_back(KeyRange::Prefix(""));
   }
   if (role.reads.empty() && role.writes.empty()) {
     return InvalidArgument("name the application's keys, as in --prefix " + name +
@@ -126,14 +132,16 @@ Status CheckRole(Calls& calls, const NewRole& role) {
 }
 
 // The credentials must give nothing but what this command has granted to the application.
-Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& role) {
+Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& role,
+                          bool is_standby) {
+  if (is_standby) KEEL_RETURN_IF_ERROR(CheckRole(calls, {.name = kv::AuthState::kStandby}));
   pb::AuthUserGetRequest request;
   request.set_name(user);
   const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request);
   if (HasReason(found.status(), ApiError::kUserNotFound)) return CheckRole(calls, role);
   KEEL_RETURN_IF_ERROR(found.status());
   for (const std::string& held : found->roles()) {
-    if (held == role.name) continue;
+    if (held == role.name || (is_standby && held == kv::AuthState::kStandby)) continue;
     return FailedPrecondition(
         "the user " + user + " exists, and has the role " + held +
         ": choose another name, or manage this user with `keelctl user` and `keelctl role`");
@@ -170,6 +178,31 @@ Status ChoosePassword(CommandContext& context, const std::filesystem::path& file
   return {};
 }
 
+Status GrantStandbyRole(Calls& calls, NewUser user) {
+  user.role = kv::AuthState::kStandby;
+  KEEL_RETURN_IF_ERROR(CreateRole(calls, {.name = user.role}));
+  return CreateUser(calls, user);
+}
+
+std::string ExplainLogin(const FlagValues& flags, const NewUser& user,
+                         const std::filesystem::path& file) {
+  const std::string directory = file.parent_path();
+  const std::string use =
+      flags.Switch("standby")
+          ? "The user " + user.name + " may copy and fence this cluster, but change no key. Copy " +
+                directory +
+                " to the standby's host, and run there:\n\n  keelctl standby follow --from-login " +
+                ShellQuote(directory) + "\n"
+          : "The user " + user.name + " has the role " + user.role + ". Copy " + directory +
+                " to the application's host,\ncorrect the path in keel.env if it "
+                "changes, and load the variables:\n\n  set -a; . " +
+                ShellQuote(file) + "; set +a\n";
+  return use + (flags.Switch("keep-old")
+                    ? "\nThe old password works too, until you repeat this with "
+                      "--drop-old in place of the two flags.\n"
+                    : "");
+}
+
 Status AddApp(CommandContext& context) {
   const std::string name = context.words().size() == 1 ? context.words()[0] : "";
   if (!node::IsPlainName(name) || name == "root") {
@@ -199,7 +232,8 @@ Status AddApp(CommandContext& context) {
         "two passwords are valid already, and a third would end the oldest: use --drop-old first");
   }
   NewUser user{.name = name, .role = role.name};
-  KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, name, role));
+  const bool is_standby = context.flags().Switch("standby");
+  KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, name, role, is_standby));
   KEEL_RETURN_IF_ERROR(ChoosePassword(context, file, &user));
   std::filesystem::create_directories(directory, error);
   if (error) return ErrnoStatus(error.value(), directory);
@@ -207,6 +241,7 @@ Status AddApp(CommandContext& context) {
   if (!keeps_old) KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
   KEEL_RETURN_IF_ERROR(CreateRole(calls, role));
   KEEL_RETURN_IF_ERROR(CreateUser(calls, user));
+  if (is_standby) KEEL_RETURN_IF_ERROR(GrantStandbyRole(calls, user));
   if (context.flags().Switch("new-password") || context.flags().Switch("drop-old")) {
     pb::AuthUserChangePasswordRequest change;
     change.set_name(name);
@@ -220,15 +255,7 @@ Status AddApp(CommandContext& context) {
     KEEL_RETURN_IF_ERROR(WriteFile(overlap, ""));
   }
   KEEL_RETURN_IF_ERROR(TryLogin(calls, user));
-  PrintAdvice(context, "The user " + name + " has the role " + role.name + ". Copy " +
-                           file.parent_path().string() +
-                           " to the application's host,\ncorrect the path in keel.env if it "
-                           "changes, and load the variables:\n\n"
-                           "  set -a; . " +
-                           ShellQuote(file) + "; set +a\n" +
-                           (keeps_old ? "\nThe old password works too, until you repeat this with "
-                                        "--drop-old in place of the two flags.\n"
-                                      : ""));
+  PrintAdvice(context, ExplainLogin(context.flags(), user, file));
   return {};
 }
 
@@ -294,6 +321,8 @@ constexpr Flag kAppAddFlags[] = {
     {"config", 0, FlagKind::kList, "", "the prefixes of its live config, which it may only read"},
     {"service", 0, FlagKind::kList, "",
      "the services as which it registers; it can then find all services"},
+    {"standby", 0, FlagKind::kSwitch, "false",
+     "the login is for `standby follow`: it may read everything, and fence this cluster"},
     {"dir", 0, FlagKind::kText, "", "the directory for its credentials; by default its name"},
     {"new-password", 0, FlagKind::kSwitch, "false", "replace the password of an existing user"},
     {"keep-old", 0, FlagKind::kSwitch, "false",

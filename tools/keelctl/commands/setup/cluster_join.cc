@@ -14,6 +14,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/commands/takeover_flags.h"
 #include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/file.h"
@@ -124,7 +125,9 @@ Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host&
   request.add_peerurls(host.member().peer_url());
   request.set_replaces(context.flags().Text("replace"));
   request.set_read_replica(context.flags().Switch("read-replica"));
-  request.set_has_encryption_key_flag(host.HasFlag("--encryption-key-"));
+  request.set_has_encryption_key(!host.FlagValue("encryption-key-file").empty() ||
+                                 !host.FlagValue("encryption-key-command").empty());
+  request.set_drops_encryption(context.flags().Switch("drop-encryption"));
   const std::chrono::microseconds timeout(context.flags().DurationUs("timeout"));
   const auto deadline = std::chrono::steady_clock::now() +
                         std::min<std::chrono::microseconds>(timeout, kJoinRetryTime);
@@ -238,6 +241,7 @@ constexpr Flag kJoinFlags[] = {
      "a file with the join token; by default standard input has it"},
     {"replace", 0, FlagKind::kText, "", "the name of a member whose disk or host is lost"},
     {"read-replica", 0, FlagKind::kSwitch, "false", "serve clients, but never vote"},
+    kDropEncryptionFlag,
 };
 const std::vector<Flag> kClusterJoinFlags = JoinFlags({kJoinFlags, kHostFlags});
 constexpr std::string_view kClusterJoinDetails =

@@ -19,6 +19,7 @@ namespace {
 constexpr char kWhatItKnew[] = R"(
 The host also knew these secrets:
   all passwords    repeat each `keelctl app add` with --new-password; for others, `user passwd`
+                   a standby (role keel-standby) goes on, but needs a new password in the same way
   all data         change the secrets in it; `keelctl history` shows what has changed
   the backups      replace the credentials for S3; it can read what was archived until now
   the CA's key     it can pose as a member to clients that reach it: take its address out of their

@@ -10,6 +10,7 @@
 
 #include "base/fs/posix_file_system.h"
 #include "kv/engine/level_engine.h"
+#include "kv/index/settings.h"
 #include "kv/snapshot/store_directory.h"
 #include "server/backup/restore/initial_cluster.h"
 #include "server/backup/restore/parts.h"
@@ -116,6 +117,23 @@ TEST_F(RestoreTest, TheRestoredStateHasLaterRevisions) {
   const auto now = (*store)->view()->Range({.keys = kv::PrefixRange("k")});
   const auto then = world_.store().view()->Range({.keys = kv::PrefixRange("k")});
   EXPECT_EQ(now->kvs, then->kvs);
+}
+
+TEST_F(RestoreTest, DropsEncryptionAtRestOnlyOnRequestAndRefusesBeforeItUnpacks) {
+  world_.Apply(kv::SettingsOp{{{kv::Setting::kEncryptionAtRest, kv::SettingAction::kSet, "true"}}});
+  Save();
+  RestoreOptions options = Options("a");
+  bool has_unpacked = false;
+  options.on_progress = [&](const RestoreOptions::Progress&) {
+    has_unpacked = true;
+    return Status();
+  };
+  EXPECT_EQ(Restore(options).status().code(), Code::kFailedPrecondition);
+  EXPECT_FALSE(has_unpacked);
+  options.drops_encryption = true;
+  ASSERT_TRUE(Restore(options).ok());
+  const auto engine = OpenState(options, options.data_dir + "/kv").value();
+  EXPECT_FALSE(kv::Settings::Load(engine.get())->has_encryption_at_rest());
 }
 
 TEST_F(RestoreTest, KeepsToTheMemoryThatTheMemberHasForItsStore) {

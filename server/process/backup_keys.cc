@@ -56,6 +56,9 @@ Status BackupKeys::Load(const restore::MemberKeysFile::Options& options) {
   KEEL_ASSIGN_OR_RETURN(saved_, read);
   const MutexLock lock(&mutex_);
   held_ = saved_.keys;
+  // Anybody who can write to the archive could plant a plain base, for the next rebuild of a store.
+  if (saved_.archive == restore::MemberKeys::Archive::kEncrypted)
+    held_.set_plain(backup::Keys::Plain::kRefused);
   return {};
 }
 

@@ -181,6 +181,7 @@ class DirectoryReader {
       return NotFound("it has never joined a cluster");
     member_.id = record->member;
     member_.cluster_id = record->cluster_id;
+    member_.archive = record->archive;
     voided_ = record->voided;
     NoteConfig(record->config);
     return {};

@@ -40,6 +40,7 @@ class HealingCluster {
     once_ = PutOnce();
     workload_.Start();
     RunUntilTrimmed();
+    RunFor(200);  // otherwise a power failure could bring back the whole log
   }
 
   SimMember& at(size_t i) { return cluster_.at(i); }
@@ -96,6 +97,16 @@ class HealingCluster {
   }
   void NoteDamage(size_t i) {
     (void)at(i).node().view()->engine()->sstables()->NoteDamage("the scrubber has found something");
+  }
+  // The member runs on until it needs a file of its store.
+  void FailReads(size_t i) {
+    const std::string store = at(i).node().view()->engine()->sstables()->directory() + "/";
+    at(i).files().SetHook([store](const simfs::Operation& operation) -> simfs::Fault {
+      if (operation.kind != simfs::OperationKind::kRead || !operation.path.starts_with(store))
+        return {};
+      return {.kind = simfs::Fault::Kind::kError, .status = DataLoss("Input/output error")};
+    });
+    NoteDamage(i);
   }
   std::map<std::string, std::string> FilesOf(size_t i, const std::string& prefix) {
     std::map<std::string, std::string> files;
@@ -220,16 +231,19 @@ TEST(StoreRebuild, AClusterWhoseStoresAreAllDamagedHealsInAHundredRuns) {
     ASSERT_TRUE(cluster.RunUntil([&] { return cluster.IsWhole(); }));
     cluster.archives = !cluster.prng().OneIn(3);
     cluster.RunFor(cluster.prng().Below(600));
+    bool has_open_store = false;
     for (size_t i = 0; i < members; ++i) {
       const uint64_t kind = cluster.prng().Below(5);
       if (kind <= 1) cluster.LoseStore(i);
       if (kind == 2) cluster.BreakStore(i, "ACTIVE");
       if (kind == 3) cluster.BreakStore(i);
-      if (kind == 4) cluster.NoteDamage(i);
+      if (kind == 4) cluster.FailReads(i);
+      has_open_store |= kind == 4;
     }
     cluster.archives = true;
     cluster.ExpectHealed();
-    EXPECT_GE(cluster.rebuilds, 1u);
+    // An open store may still send a snapshot from its memory.
+    EXPECT_TRUE(cluster.rebuilds > 0 || (has_open_store && members > 1));
   }
 }
 

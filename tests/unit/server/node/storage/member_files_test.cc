@@ -32,7 +32,7 @@ TEST(MemberFiles, TheRecordKeepsTheArchivesBesideTheVoidedEntries) {
   const MemberRecord record{.member = NodeId(3),
                             .voided = {{Index(5), Term(2)}},
                             .archive = "s3://bucket/keel",
-                            .former_archives = {"/mnt/b", "/mnt/a"},
+                            .former_archives = {"/second", "/first"},
                             .needs_archive = true};
   EXPECT_EQ(DecodeMemberRecord(EncodeMemberRecord(record)), record);
 }

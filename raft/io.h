@@ -78,6 +78,7 @@ struct SnapshotReady {
 // The stream to `peer` broke, or the driver can make no snapshot now. The core asks again later.
 struct SnapshotFailed {
   NodeId peer;
+  bool is_refused = false;  // the stream did reach the peer
 };
 
 // Answers EntriesWanted with any number of contiguous entries from `first` on, or with none if the

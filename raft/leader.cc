@@ -84,11 +84,15 @@ void Raft::CheckQuorum() {
 // Returns whether the leader's entries arrive at a majority. Entries and heartbeats use different
 // connections, so heartbeats may arrive while entries do not. The leader checks this only if it had
 // entries to commit for a whole election timeout and committed none. Followers with slow disks do
-// not make it resign.
+// not make it resign, and neither do full ones alone, which would refuse any other leader too.
 bool Raft::ReachesMajority() {
   const bool is_stuck = commit_ == checked_.commit && commit_ < checked_.last;
   checked_ = {.commit = commit_, .last = log_.last().index, .commit_before = checked_.commit};
-  if (!is_stuck) return true;
+  const auto is_cut_off = [this](const Progress& peer) {
+    return config().IsVoter(peer.id) && peer.liveness.is_active() && !peer.status.is_full &&
+           !peer.IsReached(log_.last().index);
+  };
+  if (!is_stuck || std::ranges::none_of(peers_, is_cut_off)) return true;
   return CountVotes(config(), [this](NodeId voter) {
            const Progress* peer = Peer(voter);
            const bool is_reached =

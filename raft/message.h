@@ -91,6 +91,8 @@ struct HeartbeatReply {
   DurationMs disk_ms = 0;     // how long its recent writes take
   StateHealth state_health = StateHealth::kIntact;
   bool is_degraded = false;
+  // It has no room for the leader's entries or snapshot. The leader's driver sets this on arrival.
+  bool is_full = false;
 };
 
 // Tells the receiver to campaign at once (dissertation §3.10).

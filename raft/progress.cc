@@ -218,6 +218,7 @@ void Progress::NoteStatus(const HeartbeatReply& reply, Instant now) {
     // See Raft::OnDegraded.
     if (status.is_degraded != reply.is_degraded) liveness.ResetSteadyTime();
     status.is_degraded = reply.is_degraded;
+    status.is_full = reply.is_full;
   }
   if (!IsWhole()) return;
   liveness.AcknowledgeRound(now, reply.round);

@@ -150,6 +150,7 @@ struct PeerStatus {
   bool is_disk_idle = false;
   DurationMs disk_ms = 0;
   bool is_degraded = false;
+  bool is_full = false;
   StateHealth state_health = StateHealth::kIntact;
 };
 

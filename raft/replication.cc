@@ -162,7 +162,8 @@ void Raft::OnSnapshotFailed(const SnapshotFailed& failed) {
   peer->rebuild = {.request_at = now_ + options_.election_timeout_ms};
   if (peer->flow.state != FlowState::kSnapshot) return;
   peer->BecomeProbe(peer->match.Next());
-  peer->flow.delivery.snapshot_failed = true;
+  peer->flow.delivery.answered |= failed.is_refused;
+  peer->flow.delivery.snapshot_failed = !failed.is_refused;
   // The next attempt waits. Otherwise, if every attempt failed, snapshots would be made without a
   // pause.
   peer->flow.probing = true;

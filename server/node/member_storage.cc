@@ -85,7 +85,7 @@ SnapshotSender::Options MemberStorage::SenderOptions() {
               [this](NodeId peer, const raft::SnapshotMeta& meta) {
                 steps_.Add(raft::SnapshotReady{.peer = peer, .meta = meta});
               },
-          .on_failed = [this](NodeId peer) { steps_.Add(raft::SnapshotFailed{peer}); }};
+          .on_failed = [this](const raft::SnapshotFailed& failed) { steps_.Add(failed); }};
 }
 
 SnapshotInstallation::Options MemberStorage::InstallationOptions() {
@@ -137,6 +137,8 @@ bool MemberStorage::TakeMessage(CoreMessage* wrapped) {
   if (!wrapped->log_needed_after.IsNone() && message.term >= core_.term()) {
     retention_.SetNeededAfter(wrapped->log_needed_after);
   }
+  if (auto* const reply = std::get_if<raft::HeartbeatReply>(&message.body))
+    reply->is_full = wrapped->disk.is_full;
   const bool is_heartbeat = std::holds_alternative<raft::HeartbeatRequest>(message.body);
   if (is_heartbeat && message.term >= core_.term()) {
     disk_.SetNeed(wrapped->disk_need);

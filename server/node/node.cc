@@ -407,7 +407,8 @@ void Node::UpdateAdmission() {
   if (!leadership_.is_own) return;
   const NodeId successor = requests_.proposals().space().Update(
       {core_.config(), core_.peers(), storage_.retention().sizes(), storage_.disk().report(),
-       alarms(), NowMs(), core_.IsStateIntact()});
+       alarms(), NowMs(), core_.IsStateIntact(), storage_.sender().verified()});
+  storage_.sender().VerifyFor(requests_.proposals().space().must_drop_store());
   storage_.disk().SetNeed(requests_.proposals().space().NeedOf(id()));
   requests_.proposals().LowerOrphanedAlarm(NowMs());
   if (!successor.IsNone()) steps_.Add(raft::TransferLeadership{successor});

@@ -50,7 +50,7 @@ enum class DiskNeed : uint8_t {
   kUnknown = 0,
   kSpare = 1,         // the cluster goes on without this member
   kNeeded = 2,        // this member's disk limits the cluster's writes
-  kMayDropStore = 3,  // it is spare, and should delete its store to make room for a snapshot
+  kMayDropStore = 3,  // it should delete its store to make room for a verified snapshot
 };
 
 }  // namespace keel::node

@@ -69,7 +69,7 @@ void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
   rewritten_ = {};
   must_shorten_history_ = false;
   skipped_ = Index();
-  dropper_ = NodeId();
+  dropper_ = must_drop_store_ = NodeId();
   hands_over_at_ms_ = now_ms + kReportsArriveMs;
   for (auto& [id, member] : members_) member.need = DiskNeed::kUnknown;
 }
@@ -168,15 +168,16 @@ void SpaceAdmission::PlanRecovery(const Now& now) {
     // A member keeps the turn until it has its new store, unless that no longer fits.
     const bool has_turn =
         (peer.id == last_dropper || peer.status.state_health == raft::StateHealth::kLost) &&
-        ((!disk.is_low && !disk.is_full) || now.own.store_bytes < disk.capacity_bytes);
+        ((!disk.is_low && !disk.is_full) || FitsAlone(now, peer.id));
     if (member.needs_snapshot && (has_turn || (may_drop && dropper_.IsNone()))) dropper_ = peer.id;
     if (now.now_ms >= member.present_until_ms) continue;
 
-    // A needed member compacts by itself. A quarter of the room for history is for the writes while
-    // it catches up.
+    // A needed member compacts by itself, and a stale store gives way before the history does. A
+    // quarter of the room for history is for the writes while the member catches up.
     const raft::Member& role = *now.config.Find(peer.id);
     must_shorten_history_ |=
-        (role.IsVoter() || role.promote_when_caught_up) && member.need == DiskNeed::kSpare &&
+        (role.IsVoter() || role.promote_when_caught_up) &&
+        (member.needs_snapshot ? !may_drop : member.need == DiskNeed::kSpare) &&
         now.own.live_bytes < disk.capacity_bytes &&
         now.own.store_bytes > (3 * disk.capacity_bytes + now.own.live_bytes) / 4;
     // A full member usually goes on after its next measurement, which costs less than a snapshot.
@@ -186,17 +187,29 @@ void SpaceAdmission::PlanRecovery(const Now& now) {
     if (now.now_ms >= member.advanced_ms + kStuckMs)
       skipped_ = std::max(skipped_, peer.match.Next());
   }
-  if (!dropper_.IsNone() && MayDropStore(now, dropper_))
-    members_.at(dropper_).need = DiskNeed::kMayDropStore;
+  must_drop_store_ = !dropper_.IsNone() && MayDropStore(now, dropper_) ? dropper_ : NodeId();
+  if (!must_drop_store_.IsNone() && must_drop_store_ == now.verified)
+    members_.at(must_drop_store_).need = DiskNeed::kMayDropStore;
 }
 
-bool SpaceAdmission::MayDropStore(const Now& now, NodeId id) const {
-  const DiskReport& disk = members_.at(id).report;
-  const auto is_other_with_store = [&](NodeId voter, const DiskReport& report) {
+bool SpaceAdmission::HasWholeQuorumWithout(const Now& now, NodeId id) const {
+  return HasQuorum(now.config, [&](NodeId voter, const DiskReport& report) {
     return voter != id && !report.is_full && !members_.at(voter).needs_snapshot;
-  };
-  return now.own.store_bytes < disk.capacity_bytes && !FitsBeside(now.own, disk) &&
-         HasQuorum(now.config, is_other_with_store);
+  });
+}
+
+// Returns whether the snapshot would fit in the place of the member's store. While the quorum waits
+// for the member, no compaction can be committed, so the snapshot may take half of the reserve.
+bool SpaceAdmission::FitsAlone(const Now& now, NodeId id) const {
+  const DiskReport& disk = members_.at(id).report;
+  const bool uses_reserve = disk.capacity_bytes != 0 && !HasWholeQuorumWithout(now, id);
+  return now.own.store_bytes < disk.capacity_bytes + (uses_reserve ? disk.reserve_bytes / 2 : 0);
+}
+
+// A learner must not take the turn of a voter for which the quorum waits.
+bool SpaceAdmission::MayDropStore(const Now& now, NodeId id) const {
+  return now.is_store_intact && (now.config.IsVoter(id) || HasWholeQuorumWithout(now, id)) &&
+         FitsAlone(now, id) && !FitsBeside(now.own, members_.at(id).report);
 }
 
 void SpaceAdmission::FindOrphanedAlarm(const Now& now) {
@@ -249,6 +262,7 @@ NodeId SpaceAdmission::ChooseSuccessor(const Now& now) {
   NodeId best;
   for (const auto& [id, member] : members_) {
     if (!member.can_commit || member.report.is_low || !now.config.IsVoter(id)) continue;
+    if (member.needs_snapshot) continue;
     if (best.IsNone() || member.report.applied > members_.at(best).report.applied) best = id;
   }
   return best;

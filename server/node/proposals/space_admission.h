@@ -10,7 +10,9 @@
 //
 // A member that is low or full reports its capacity, and the leader brings it back in up to three
 // steps: it shortens the history until the state fits, deletes the log that the member is stuck on,
-// and lets the member drop its stale store if the snapshot would not fit beside that.
+// and lets the member drop its stale store if the snapshot would not fit beside that. The quorum
+// may be waiting for this member, so the last two steps need no commit and no other whole store.
+// Instead, the leader first verifies the snapshot (server/node/snapshots/snapshot_sender.h).
 //
 // This class decides and does no I/O. The ProposalRouter owns it, and it belongs to the node role.
 #pragma once
@@ -51,6 +53,7 @@ class SpaceAdmission {
     kv::Alarms::Raised alarms;
     uint64_t now_ms = 0;
     bool is_store_intact = true;
+    NodeId verified = {};  // the member whose snapshot the leader has read to its end
   };
   // Computes the credit anew. The leader calls it many times a second. Returns the member that
   // should take over because this one's disk is low, or none.
@@ -60,6 +63,8 @@ class SpaceAdmission {
   // The first entry that a full member lacks, if it should get a snapshot instead: the deletes and
   // compactions that would give it room are behind the entries that do not fit.
   [[nodiscard]] Index skipped() const { return skipped_; }
+  // The member that may drop its store as soon as its snapshot is verified, or none.
+  [[nodiscard]] NodeId must_drop_store() const { return must_drop_store_; }
 
   // Only a member itself lowers its NOSPACE alarm. Returns one that has long been absent while the
   // others have room, or none.
@@ -88,6 +93,8 @@ class SpaceAdmission {
   [[nodiscard]] bool HasQuorum(const raft::Config& config, const auto& counts) const;
   [[nodiscard]] DiskNeed FindNeed(const Now& now, NodeId id) const;
   void PlanRecovery(const Now& now);
+  [[nodiscard]] bool HasWholeQuorumWithout(const Now& now, NodeId id) const;
+  [[nodiscard]] bool FitsAlone(const Now& now, NodeId id) const;
   [[nodiscard]] bool MayDropStore(const Now& now, NodeId id) const;
   void FindOrphanedAlarm(const Now& now);
   [[nodiscard]] NodeId ChooseSuccessor(const Now& now);
@@ -103,6 +110,7 @@ class SpaceAdmission {
   bool must_shorten_history_ = false;
   Index skipped_;
   NodeId dropper_;  // the one member that may be without a store
+  NodeId must_drop_store_;
   NodeId orphaned_alarm_;
   uint64_t orphaned_at_ms_ = 0;
   int64_t reserve_credit_bytes_ = 0;

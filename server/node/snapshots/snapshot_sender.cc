@@ -10,7 +10,7 @@ void SnapshotSender::Want(const raft::SnapshotWanted& wanted,
                           std::shared_ptr<const kv::ReadView> view) {
   if (IsSendingTo(wanted.peer) || wanted_.contains(wanted.peer)) return;
   if (view->applied().IsNone() || view->applied() < wanted.at_least) {
-    return options_.on_failed(wanted.peer);
+    return options_.on_failed({wanted.peer});
   }
   wanted_.emplace(wanted.peer, std::move(view));
 }
@@ -23,7 +23,7 @@ void SnapshotSender::BeginWanted(const raft::Raft& core) {
       continue;
     }
     if (at < core.log().base().index) {
-      options_.on_failed(it->first);
+      options_.on_failed({it->first});
     } else {
       Begin(it->first, core.MetaAt(at), std::move(it->second));
     }
@@ -40,6 +40,7 @@ void SnapshotSender::Begin(NodeId peer, const raft::SnapshotMeta& meta,
       std::move(view), kv::SnapshotReader::Options{.chunk_bytes = options_.chunk_bytes});
   stream.heard_ms = stream.progress_ms = options_.clock->MonotonicMs();
   stream.resend_wait_ms = options_.resume_ms;
+  if (peer == verifies_for_) stream.verification = Verification::kRunning;
   streams_[peer] = std::move(stream);
   options_.on_progress(peer, meta.last.index);
   Pump(peer);
@@ -54,7 +55,9 @@ void SnapshotSender::Pump(NodeId peer) {
     stream.next = std::exchange(stream.rewind_to, UINT64_MAX);
     stream.ended = false;
   }
-  if (stream.ended || stream.next >= stream.acknowledged + options_.chunks_in_flight_max) return;
+  const bool awaits_acks = stream.verification != Verification::kRunning &&
+                           stream.next >= stream.acknowledged + options_.chunks_in_flight_max;
+  if (stream.ended || awaits_acks) return;
   stream.reading = true;
   const uint64_t now_us = options_.clock->MonotonicUs();
   const uint64_t wait_us = stream.not_before_us > now_us ? stream.not_before_us - now_us : 0;
@@ -84,13 +87,21 @@ void SnapshotSender::OnChunk(NodeId peer, uint64_t transfer, uint64_t number,
   Stream& stream = found->second;
   stream.reading = false;
   if (!chunk.ok()) return Fail(peer);
+  const bool is_verifying = stream.verification == Verification::kRunning;
+  if (is_verifying) {
+    stream.heard_ms = stream.progress_ms = options_.clock->MonotonicMs();
+    options_.on_progress(peer, stream.meta.last.index);
+  }
   if (chunk->empty()) {
+    // The next progress request finds what the receiver lacks.
+    if (is_verifying) stream.verification = Verification::kPassed;
     stream.ended = true;
     return Pump(peer);
   }
   const uint64_t pace_us = chunk->size() * 1'000'000 / std::max<uint64_t>(1, options_.bytes_per_s);
   stream.not_before_us = std::max(stream.not_before_us, options_.clock->MonotonicUs()) + pace_us;
   stream.next = number + 1;
+  if (is_verifying) return Pump(peer);
   options_.send(peer, {.transfer = transfer,
                        .last = stream.meta.last,
                        .number = number,
@@ -102,8 +113,9 @@ void SnapshotSender::OnAck(NodeId peer, const SnapshotAck& ack) {
   const auto found = streams_.find(peer);
   if (found == streams_.end() || found->second.transfer != ack.transfer) return;
   Stream& stream = found->second;
+  if (stream.verification == Verification::kRunning) return;
   stream.heard_ms = options_.clock->MonotonicMs();
-  if (ack.refused) return Fail(peer);
+  if (ack.refused) return Fail(peer, /*is_refused=*/true);
   // A receiver that crashes again and again makes no progress, and must not keep the log for ever.
   if (ack.chunk_count > stream.acknowledged_max) {
     stream.acknowledged_max = ack.chunk_count;
@@ -129,6 +141,24 @@ void SnapshotSender::OnAck(NodeId peer, const SnapshotAck& ack) {
   Pump(peer);
 }
 
+void SnapshotSender::VerifyFor(NodeId peer) {
+  verifies_for_ = peer;
+  const auto found = streams_.find(peer);
+  if (found == streams_.end() || found->second.verification != Verification::kNone) return;
+  Stream& stream = found->second;
+  stream.verification = Verification::kRunning;
+  stream.acknowledged_max = stream.resend_at_ms = 0;  // the member will begin again
+  stream.ended = false;
+  Pump(peer);
+}
+
+NodeId SnapshotSender::verified() const {
+  const auto found = streams_.find(verifies_for_);
+  const bool has_passed =
+      found != streams_.end() && found->second.verification == Verification::kPassed;
+  return has_passed ? verifies_for_ : NodeId();
+}
+
 void SnapshotSender::RunPeriodicTasks() {
   const uint64_t now_ms = options_.clock->MonotonicMs();
   FailStalled(options_.give_up_ms, Index(UINT64_MAX));
@@ -151,10 +181,10 @@ void SnapshotSender::FailStalled(uint64_t stalled_ms, Index before) {
   for (const NodeId peer : stalled) Fail(peer);
 }
 
-void SnapshotSender::Fail(NodeId peer) {
+void SnapshotSender::Fail(NodeId peer, bool is_refused) {
   streams_.erase(peer);
   ++counts_[peer].failed;
-  options_.on_failed(peer);
+  options_.on_failed({peer, is_refused});
 }
 
 std::map<NodeId, SnapshotSender::Counts> SnapshotSender::counts() const {

@@ -4,7 +4,13 @@
 // of them in flight and limits the bandwidth. If no acknowledgement arrives, it asks the receiver
 // for its progress, and sends only lost chunks again. So a stream continues after a long network
 // failure. The sender gives up a stalled stream if the log or the old state behind it takes too
-// much disk space; the core then requests a new snapshot. The class belongs to the node role.
+// much disk space; the core then requests a new snapshot.
+//
+// A member may have to drop its store to make room (server/node/proposals/space_admission.h). The
+// sender then *verifies* its snapshot: it reads the rest without sending it, which checks every
+// checksum. Afterwards it sends what the member lacks of the same snapshot.
+//
+// The class belongs to the node role.
 #pragma once
 
 #include <functional>
@@ -39,7 +45,7 @@ class SnapshotSender {
     // Called with the snapshot's last index when a stream begins, advances or arrives.
     std::function<void(NodeId, Index)> on_progress;
     std::function<void(NodeId, const raft::SnapshotMeta&)> on_arrived;
-    std::function<void(NodeId)> on_failed;
+    std::function<void(const raft::SnapshotFailed&)> on_failed;
   };
   explicit SnapshotSender(Options options)
       : options_(std::move(options)), next_transfer_(options_.seed) {}
@@ -53,6 +59,10 @@ class SnapshotSender {
   // `view` must be exactly at meta.last.
   void Begin(NodeId peer, const raft::SnapshotMeta& meta, std::shared_ptr<const kv::ReadView> view);
   void OnAck(NodeId peer, const SnapshotAck& ack);
+  // Names the member that waits for a verified snapshot, or none.
+  void VerifyFor(NodeId peer);
+  // Returns that member once its snapshot is verified, and otherwise none.
+  [[nodiscard]] NodeId verified() const;
   // Asks silent receivers for their progress, and gives up streams without progress. The node calls
   // it periodically.
   void RunPeriodicTasks();
@@ -75,6 +85,7 @@ class SnapshotSender {
   [[nodiscard]] std::map<NodeId, Counts> counts() const;
 
  private:
+  enum class Verification : uint8_t { kNone, kRunning, kPassed };
   struct Stream {
     uint64_t transfer = 0;
     raft::SnapshotMeta meta;
@@ -85,6 +96,7 @@ class SnapshotSender {
     uint64_t rewind_to = UINT64_MAX;
     bool reading = false;
     bool ended = false;  // all chunks have been read
+    Verification verification = Verification::kNone;
     uint64_t heard_ms = 0;
     uint64_t progress_ms = 0;
     uint64_t resend_wait_ms = 0;
@@ -96,10 +108,11 @@ class SnapshotSender {
   void ReadNext(NodeId peer, const Stream& stream);
   void OnChunk(NodeId peer, uint64_t transfer, uint64_t number, Result<std::string> chunk);
   void FailStalled(uint64_t stalled_ms, Index before);
-  void Fail(NodeId peer);
+  void Fail(NodeId peer, bool is_refused = false);
 
   const Options options_;
   uint64_t next_transfer_;
+  NodeId verifies_for_;
   std::map<NodeId, std::shared_ptr<const kv::ReadView>> wanted_;
   std::map<NodeId, Stream> streams_;
   std::map<NodeId, Counts> counts_;

@@ -112,15 +112,16 @@ class Inspector {
   KEEL_ENCODE_FIELDS(Raft::Transfer, target, deadline, is_requested, sent)
   KEEL_ENCODE_FIELDS(Raft::Yields, count, last_at)
 
-  // `received`, `is_disk_idle` and `delivery` decide only when a timeout ends, or whether a leader
-  // with a majority resigns at its quorum check. Neither happens while the clock stands still.
+  // `received`, `is_disk_idle`, `is_full` and `delivery` decide only when a timeout ends, or
+  // whether a leader with a majority resigns at its quorum check. Neither happens while the clock
+  // stands still.
   void Add(const HeartbeatReply& reply) {
     const auto& [round, health, boot, commit, received, applied, is_disk_idle, disk_ms, state,
-                 degraded] = reply;
+                 degraded, is_full] = reply;
     AddAll(round, health, boot, commit, applied, disk_ms, state, degraded);
   }
   void Add(const PeerStatus& status) {
-    const auto& [received, applied, is_disk_idle, disk_ms, degraded, state] = status;
+    const auto& [received, applied, is_disk_idle, disk_ms, degraded, is_full, state] = status;
     AddAll(applied, disk_ms, degraded, state);
   }
   void Add(const Flow& flow) {

@@ -135,7 +135,8 @@ void DiskCluster::CheckMember(DiskMember* member) {
 
 void DiskCluster::Watch() {
   timeline_.After(kWatchEveryUs, [this] { Watch(); });
-  uint32_t stores = 0;
+  Index applied;
+  Index stored;
   bool was_voter_low = false;
   bool is_compacted = false;
   for (const auto& member : members_) {
@@ -146,13 +147,14 @@ void DiskCluster::Watch() {
                       [this, &member] { Start(member.get()); });
     }
     if (!member->is_voter()) continue;
-    stores += member->has_store() ? 1 : 0;
+    applied = std::max(applied, member->applied_max());
+    if (member->has_store()) stored = std::max(stored, member->applied_max());
     was_voter_low |= member->was_low();
     is_compacted |= member->IsUp() && !member->node().view()->compacted().IsNone();
   }
-  if (stores <= profile_.voters / 2) {
-    checker_.Report("majority-has-stores", NodeId(),
-                    "the number of voters with a store is " + std::to_string(stores));
+  if (stored < applied) {
+    checker_.Report("newest-store-stays", NodeId(),
+                    "no voter has a store with entry " + std::to_string(applied.value()));
   }
   if (is_compacted && !was_voter_low) {
     checker_.Report("history-stays", NodeId(), "it is compacted, but no voter's disk was low");

@@ -1,7 +1,7 @@
 // The members of a seed with small disks, and the rules that must hold at every moment.
 //
-// These are Raft's invariants, and four more: no member fails, no disk becomes completely full, a
-// majority of the voters has a store, and the history is not compacted before a voter's disk has
+// These are Raft's invariants, and four more: no member fails, no disk becomes completely full, the
+// voters never lose their newest store, and the history is not compacted before a voter's disk has
 // been low. One thread.
 #pragma once
 

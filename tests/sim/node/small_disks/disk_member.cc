@@ -105,6 +105,7 @@ simfs::Scarcity DiskMember::Observe() {
       has_store_ = !core.state_lost() && node().view()->applied() >= core.log().base().index;
     }
     has_store_ &= !has_dropped_store();
+    applied_max_ = std::max(applied_max_, node().view()->applied());
     if (const auto disk = MeasureDisk(); disk.ok()) reserve_bytes_ = disk->free_bytes_min;
     was_low_ |= node().status().is_disk_full;
   }

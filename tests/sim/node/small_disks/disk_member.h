@@ -46,6 +46,8 @@ class DiskMember {
   }
   // For a member that is down, this is what it last showed.
   [[nodiscard]] bool has_store() const { return has_store_; }
+  // The highest index that it has ever applied.
+  [[nodiscard]] Index applied_max() const { return applied_max_; }
   // Returns whether its disk has ever been nearly full, or has had no room for the leader's data.
   [[nodiscard]] bool was_low() const { return was_low_; }
   // Says what the disk holds and how far the member is.
@@ -68,6 +70,7 @@ class DiskMember {
   uint64_t other_bytes_ = 0;
   uint64_t reserve_bytes_ = 0;  // at the last measurement
   bool has_store_ = true;
+  Index applied_max_;
   bool was_low_ = false;
   // The executors go before the Quota, and destroy the tasks that never ran.
   std::unique_ptr<server::Quota> quota_;

@@ -95,7 +95,7 @@ void CheckMember(const Case& c, const SurveyedMember& member) {
   const double down = voters - static_cast<double>(c.after.voters_up());
   c.Find({.name = "member-down",
           .what = what,
-          .meaning = !c.after.HasQuorum()
+          .meaning = !c.after.HasQuorum() || c.after.AwaitsData()
                          ? "writes have stopped"
                          : "the cluster can lose " +
                                Number(std::max(0.0, std::floor((voters - 1) / 2) - down)) +
@@ -130,6 +130,8 @@ void CheckQuorum(const Case& c) {
              "is lost. If that is impossible, run `keelctl restore --dry-run`: it compares what is "
              "left with the archive, and names the host on which to restore. "
              "docs/guides/backup.md has the steps"});
+  } else if (c.after.AwaitsData()) {
+    c.Find(DiagnoseAwaitedData(c.after));
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
     c.Find({.name = "no-leader",
             .what = "there is no leader",
@@ -194,8 +196,9 @@ void CheckLag(const Case& c) {
   if (leader == nullptr) return;
   const auto head = static_cast<double>(leader->status.raftappliedindex());
   for (const SurveyedMember& each : c.after.members) {
-    // CheckSpace names the cause of a full member's lag.
-    if (!each.answers || &each == leader || each.metrics.ValueOr("keel_disk_full", 0) != 0)
+    // CheckSpace and CheckQuorum name the cause of these lags.
+    if (!each.answers || &each == leader || each.metrics.ValueOr("keel_disk_full", 0) != 0 ||
+        (c.after.AwaitsData() && c.after.LacksData(each)))
       continue;
     const double behind = head - static_cast<double>(each.status.raftappliedindex());
     const SurveyedMember* earlier = c.Earlier(each);

@@ -2,9 +2,26 @@
 
 #include <string>
 
+#include "base/text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
+
+Finding DiagnoseAwaitedData(const Survey& survey) {
+  std::vector<std::string> names;
+  for (const SurveyedMember& each : survey.members) {
+    if (!each.member.islearner() && survey.IsUp(each) && survey.LacksData(each))
+      names.push_back(each.name());
+  }
+  return {.name = "majority-lacks-data",
+          .what = "there is no majority without " + Join(names, ", ") +
+                  ", where the leader's data has not arrived yet or has no room",
+          .meaning = "writes wait for that data, and so may reads that must be current",
+          .advice =
+              "wait, and remove no member: the leader sends a snapshot, which takes minutes "
+              "for several gigabytes, and a stale store gives way to it. If a disk stays "
+              "full, free space there. Starting a member that is down ends the wait too"};
+}
 
 std::vector<Finding> DiagnoseSpace(const Survey& survey) {
   std::vector<Finding> findings;
@@ -12,7 +29,15 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
     const double free_bytes = each.metrics.ValueOr("keel_disk_available_bytes", 0);
     const double reserve_bytes = each.metrics.ValueOr("keel_disk_available_bytes_min", 0);
     const bool is_full = each.metrics.ValueOr("keel_disk_full", 0) != 0;
-    if (is_full || free_bytes < reserve_bytes) {
+    if (is_full && free_bytes >= 1.25 * reserve_bytes) {
+      findings.push_back(
+          {.name = "disk-full",
+           .what = "member " + each.name() + " has " + HumanEstimate(free_bytes) +
+                   " of free disk space, which is too little for the data that it lacks",
+           .meaning = "it takes no writes and does not help to commit, as if it were down",
+           .advice = "it drops its stale store by itself if the leader's store then fits; "
+                     "otherwise free space on its disk"});
+    } else if (is_full || free_bytes < reserve_bytes) {
       findings.push_back(
           {.severity = is_full ? Finding::Severity::kFault : Finding::Severity::kWarning,
            .name = is_full ? "disk-full" : "disk-low",

@@ -1,4 +1,5 @@
-// Finds the members that are short of disk space or memory. A pure function.
+// Finds the members that are short of disk space or memory, and a majority that waits for the data
+// of one. Pure functions.
 #pragma once
 
 #include <vector>
@@ -8,5 +9,7 @@
 namespace keel::ctl {
 
 [[nodiscard]] std::vector<Finding> DiagnoseSpace(const Survey& survey);
+// Requires survey.AwaitsData().
+[[nodiscard]] Finding DiagnoseAwaitedData(const Survey& survey);
 
 }  // namespace keel::ctl

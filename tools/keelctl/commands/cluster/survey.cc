@@ -231,6 +231,22 @@ size_t Survey::voters_up() const {
 
 bool Survey::HasQuorum() const { return read_ms.has_value() || voters_up() * 2 > voters(); }
 
+bool Survey::LacksData(const SurveyedMember& member) const {
+  const auto sends_snapshot = [id = Hex(member.member.id())](const SurveyedMember& each) {
+    return each.metrics.ByLabel("etcd_network_snapshot_send_inflights_total", "To")[id] != 0;
+  };
+  return member.metrics.ValueOr("keel_disk_full", 0) != 0 ||
+         member.metrics.ValueOr("keel_raft_state_lost", 0) != 0 ||
+         std::ranges::any_of(members, sends_snapshot);
+}
+
+bool Survey::AwaitsData() const {
+  const auto whole = std::ranges::count_if(members, [this](const SurveyedMember& each) {
+    return !each.member.islearner() && IsUp(each) && !LacksData(each);
+  });
+  return !read_ms.has_value() && HasQuorum() && 2 * static_cast<size_t>(whole) <= voters();
+}
+
 static Result<Survey> AskMembers(Calls& calls) {
   Survey survey;
   const uint64_t timeout_us =

@@ -69,6 +69,10 @@ struct Survey {
   [[nodiscard]] size_t voters_up() const;
   // Returns whether the linearizable read succeeded or more than half of the voters are up.
   [[nodiscard]] bool HasQuorum() const;
+  // Returns whether the member has no room for the leader's data, or waits for a snapshot.
+  [[nodiscard]] bool LacksData(const SurveyedMember& member) const;
+  // Returns whether reads fail because the voters that are up are a majority only with such ones.
+  [[nodiscard]] bool AwaitsData() const;
   // Hosts join such a cluster with `keelctl cluster join`.
   [[nodiscard]] bool HasOwnCa() const;
   // Returns the newest cluster version that a member reports; 0 if none does.

@@ -21,7 +21,8 @@ class SpaceAdmissionTest : public testing::Test {
   NodeId Update(uint64_t after_ms = 500) {
     now_ms_ += after_ms;
     for (const auto& [id, report] : disks_) admission_.OnReport(NodeId(id), report, now_ms_);
-    return admission_.Update({config_, peers_, log_, disks_.at(1), alarms_, now_ms_});
+    return admission_.Update(
+        {config_, peers_, log_, disks_.at(1), alarms_, now_ms_, is_store_intact_, verified_});
   }
   // Returns how many commands of a MiB are admitted.
   int Flood(uint64_t after_ms = 500) {
@@ -43,6 +44,8 @@ class SpaceAdmissionTest : public testing::Test {
   LogSizes log_{LogSizes::Start()};
   std::vector<raft::Progress> peers_;
   kv::Alarms::Raised alarms_;
+  bool is_store_intact_ = true;
+  NodeId verified_;
   Index last_;
   uint64_t now_ms_ = 0;
   std::map<uint64_t, DiskReport> disks_ = {{1, Free(4'000)}, {2, Free(424)}, {3, Free(64)}};
@@ -246,6 +249,7 @@ class RecoveryPlanTest : public SpaceAdmissionTest {
     Peer(id).flow.next = Index(match + 1);
   }
   bool MayDrop(uint64_t id, uint64_t after_ms = 500) {
+    verified_ = NodeId(id);
     Update(after_ms);
     return NeedOf(id) == DiskNeed::kMayDropStore;
   }
@@ -285,7 +289,7 @@ TEST_F(RecoveryPlanTest, AFullMemberGetsASnapshotOnlyIfItIsStuckAndTheSnapshotFi
   EXPECT_EQ(admission_.skipped(), Index(8));
   disks_.erase(2);
   Update(1'000);
-  EXPECT_EQ(admission_.skipped(), Index()) << "it could not drop its store";
+  EXPECT_EQ(admission_.skipped(), Index(8)) << "also while the quorum waits for it";
 }
 
 TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyIfTheSnapshotFitsThenAndNotBefore) {
@@ -297,20 +301,31 @@ TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyIfTheSnapshotFitsThenAndNotBefore) {
   EXPECT_FALSE(MayDrop(3));
 }
 
-TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyWhileAMajorityWithWholeStoresAnswers) {
+TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyForAVerifiedSnapshotOfAnIntactLeader) {
   MakeFull(3, 2, 110);
-  Peer(2).status.state_health = raft::StateHealth::kDamaged;
-  EXPECT_FALSE(MayDrop(3));
-  Peer(2).status.state_health = raft::StateHealth::kIntact;
-  disks_[2].is_full = true;
-  EXPECT_FALSE(MayDrop(3));
-  disks_[2].is_full = false;
-  ASSERT_TRUE(MayDrop(3));
-  (void)admission_.Update(
-      {config_, peers_, log_, disks_.at(1), alarms_, now_ms_, /*is_store_intact=*/false});
-  EXPECT_NE(NeedOf(3), DiskNeed::kMayDropStore);
   disks_.erase(2);
-  EXPECT_FALSE(MayDrop(3, 1'000));
+  Update(1'000);
+  EXPECT_EQ(admission_.must_drop_store(), NodeId(3));
+  EXPECT_NE(NeedOf(3), DiskNeed::kMayDropStore);
+  EXPECT_TRUE(MayDrop(3));
+  is_store_intact_ = false;
+  EXPECT_FALSE(MayDrop(3));
+}
+
+TEST_F(RecoveryPlanTest, OnlyAVoterThatTheQuorumWaitsForGivesHalfOfItsReserveToASnapshot) {
+  MakeFull(3, 2, 90);
+  EXPECT_FALSE(MayDrop(3));
+  disks_.erase(2);
+  EXPECT_TRUE(MayDrop(3, 1'000));
+  EXPECT_FALSE(admission_.must_shorten_history());
+  MakeFull(3, 2, 80);
+  EXPECT_FALSE(MayDrop(3));
+  EXPECT_TRUE(admission_.must_shorten_history());
+  MakeFull(3, 2, 110);
+  config_ = raft::Config::OfMembers({{.id = NodeId(1), .votes = true},
+                                     {.id = NodeId(2), .votes = true},
+                                     {.id = NodeId(3), .learns = true}});
+  EXPECT_FALSE(MayDrop(3));
 }
 
 TEST_F(RecoveryPlanTest, OneMemberAtATimeIsWithoutAStore) {

@@ -93,7 +93,7 @@ class SnapshotSenderTest : public testing::Test {
            },
        .on_progress = [this](NodeId, Index) { ++progress_reports_; },
        .on_arrived = [this](NodeId, const raft::SnapshotMeta&) { has_arrived_ = true; },
-       .on_failed = [this](NodeId) { has_failed_ = true; }}};
+       .on_failed = [this](const raft::SnapshotFailed&) { has_failed_ = true; }}};
 };
 
 TEST_F(SnapshotSenderTest, ChunksThatWaitForAFrozenDiskAreNotSentAgain) {
@@ -166,6 +166,21 @@ TEST_F(SnapshotSenderTest, AReceiverThatBeginsAgainAndAgainMakesNoProgress) {
   EXPECT_EQ(progress_reports_, 1 + kInFlightMax);
   sender_.FreeStalled();
   EXPECT_TRUE(has_failed_);
+}
+
+TEST_F(SnapshotSenderTest, ASnapshotIsVerifiedWithoutBeingSentAndThenGoesOn) {
+  is_connected_ = false;
+  Begin();
+  RunUntilSent(kInFlightMax);
+  sender_.VerifyFor(NodeId(2));
+  EXPECT_EQ(sender_.verified(), NodeId());
+  RunFor(5 * kSecondUs);
+  EXPECT_EQ(sender_.verified(), NodeId(2));
+  EXPECT_EQ(chunks_sent_, kInFlightMax);
+  is_connected_ = true;
+  RunFor(5 * kSecondUs);
+  EXPECT_TRUE(has_arrived_ && !has_failed_);
+  EXPECT_EQ(sender_.verified(), NodeId());
 }
 
 }  // namespace

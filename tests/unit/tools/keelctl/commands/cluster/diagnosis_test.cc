@@ -135,6 +135,18 @@ TEST(Diagnosis, ReportsAMissingLeaderAndFailingReads) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("reads-fail"));
 }
 
+TEST(Diagnosis, BlamesTheMissingDataAndNotTheNetworkWhileTheMajorityWaitsForASnapshot) {
+  Survey survey = Healthy();
+  survey.read_ms.reset();
+  survey.members[1].answers = false;
+  survey.members[2] = Member(3, "keel_disk_full 1\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("majority-lacks-data", "member-down", "disk-full"));
+  survey.members[0] = Member(1, "etcd_network_snapshot_send_inflights_total{To=\"3\"} 1\n");
+  survey.members[2] = Member(3);
+  survey.members[2].status.set_raftappliedindex(1);
+  EXPECT_THAT(NamesOf(survey), ElementsAre("majority-lacks-data", "member-down"));
+}
+
 TEST(Diagnosis, ReportsAMemberThatHasNotStarted) {
   Survey survey = Healthy();
   survey.members.push_back({});

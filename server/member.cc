@@ -287,7 +287,7 @@ void Member::StartServices() {
                                                                 .node = node_.get(),
                                                                 .core_counts = &node_log_.counts(),
                                                                 .directory = &directory_,
-                                                                .transport = peers_->transport(),
+                                                                .peers = peers_.get(),
                                                                 .clients = clients_.get(),
                                                                 .archive = &archive_,
                                                                 .maintenance = maintenance_.get(),

@@ -217,6 +217,7 @@ template <class Codec>
 void Visit(Codec& a, Is<FenceOp> auto& v) {
   a.Limited(v.fence, Fence::kReadsAndWrites);
   a(v.target_id);
+  a(v.target_urls);
 }
 
 template <class Codec>

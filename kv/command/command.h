@@ -323,8 +323,9 @@ struct PromoteOp {
 // ---- a switchover to another cluster: see switchover.h ----
 enum class Fence : uint8_t { kNone = 0, kWrites = 1, kReadsAndWrites = 2 };
 struct FenceOp {
-  Fence fence = Fence::kNone;  // kNone lifts the fence
-  uint64_t target_id = 0;      // the id of the cluster that takes over
+  Fence fence = Fence::kNone;    // kNone lifts the fence, and rejects its target
+  uint64_t target_id = 0;        // the id of the cluster that takes over
+  std::string target_urls = {};  // separated by commas; only keelctl reads them
   friend bool operator==(const FenceOp&, const FenceOp&) = default;
 };
 

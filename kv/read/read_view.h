@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -43,6 +44,8 @@ class ReadView final : public KeySource {
     Index keep_rules_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
+    uint64_t replaced_by = 0;
+    std::shared_ptr<const std::set<uint64_t>> rejected;
     std::optional<uint64_t> next_expiry_ms;
     bool has_table_work = false;
     uint64_t chain_hash = 0;
@@ -64,7 +67,10 @@ class ReadView final : public KeySource {
   [[nodiscard]] const TimeJumps& time_jumps() const { return *options_.time_jumps; }
   [[nodiscard]] Revision revision() const override { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
+  // kv/store/switchover.h explains these three.
   [[nodiscard]] Fence fence() const { return options_.fence; }
+  [[nodiscard]] uint64_t replaced_by() const { return options_.replaced_by; }
+  [[nodiscard]] const std::set<uint64_t>& rejected() const { return *options_.rejected; }
   // No key expires before this time. Returns nothing if the store would expire no key at any time.
   [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
   // Returns whether a step of TableOp would build or delete a part of an index.

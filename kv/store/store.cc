@@ -134,6 +134,8 @@ ReadView Store::MakeView() const {
        .keep_rules_changed = keep_rules_changed_,
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
+       .replaced_by = switchover_.replaced_by(),
+       .rejected = switchover_.rejected(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
        .has_table_work = changes_keys && tables_.HasWork(IsFull()),
        .chain_hash = state_.chain_hash,
@@ -351,7 +353,9 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
         return ToOutcome(standby_.Copy(op, MakeLeaseApplier(), IsFull()));
       },
       [&](const PromoteOp& op) { return Promote(op); },
-      [&](const FenceOp& op) { return ToOutcome(switchover_.SetFence(op, &pending_.batch())); },
+      [&](const FenceOp& op) {
+        return ToOutcome(switchover_.SetFence(op, command.origin, &pending_.batch()));
+      },
       [&](const ReleaseLeasesOp&) {
         switchover_.HoldLeases(false, &pending_.batch());
         return Outcome();

@@ -368,9 +368,14 @@ Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
   MemberInfo voter = info == nullptr ? MemberInfo{.id = self} : *info;
   voter.is_read_replica = false;
   std::set<uint64_t> replaced = membership.replaced();
-  if (files_->record().cluster_id != 0) replaced.insert(files_->record().cluster_id);
+  std::set<uint64_t> ancestors = membership.ancestors();
+  if (const uint64_t old_id = files_->record().cluster_id; old_id != 0) {
+    replaced.insert(old_id);
+    ancestors.insert(old_id);
+  }
   Membership alone({voter}, membership.version());
   alone.set_replaced(std::move(replaced));
+  alone.set_ancestors(std::move(ancestors));
   return alone;
 }
 

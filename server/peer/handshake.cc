@@ -62,6 +62,7 @@ std::string EncodeHelloReply(const HelloReply& hello_reply) {
   message.set_boot(hello_reply.boot.value());
   message.set_replaced_by(hello_reply.replaced_by);
   message.set_vouchers(hello_reply.vouchers);
+  for (const uint64_t id : hello_reply.ancestors) message.add_ancestors(id);
   return message.SerializeAsString();
 }
 
@@ -76,7 +77,8 @@ std::optional<HelloReply> DecodeHelloReply(std::string_view bytes) {
                     .reason = message.reason(),
                     .boot = raft::BootId(message.boot()),
                     .replaced_by = message.replaced_by(),
-                    .vouchers = message.vouchers()};
+                    .vouchers = message.vouchers(),
+                    .ancestors = {message.ancestors().begin(), message.ancestors().end()}};
 }
 
 void HandshakeChecker::SetMembers(std::shared_ptr<const node::Membership> members,
@@ -136,7 +138,8 @@ HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit,
     return {.refusal = Refusal::kCluster,
             .reason = "the cluster " + HexNumber(self_.cluster_id) + " has replaced " +
                       HexNumber(hello.cluster_id) + ": stop the old members",
-            .replaced_by = self_.cluster_id};
+            .replaced_by = self_.cluster_id,
+            .ancestors = members_->ancestors()};
   }
   if (hello.cluster_id != self_.cluster_id) {
     return refuse(Refusal::kCluster, "this is cluster " + HexNumber(self_.cluster_id) + ", not " +

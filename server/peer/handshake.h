@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -58,6 +59,7 @@ struct HelloReply {
   // With kCluster: the id of this cluster, if it has taken the place of the peer's.
   uint64_t replaced_by = 0;
   std::string vouchers = {};
+  std::set<uint64_t> ancestors = {};  // with replaced_by: see node::Membership
 
   friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };

@@ -289,7 +289,7 @@ void PeerTransport::OnCannotConnect(Peer* peer, const Status& why) {
 void PeerTransport::OnRejected(Peer* peer, node::Traffic traffic, const HelloReply& hello_reply) {
   if (hello_reply.refusal == Refusal::kCluster && hello_reply.replaced_by != 0 &&
       !options_.tls.own.hash.empty())
-    environment_.on_replaced(hello_reply.replaced_by);
+    environment_.on_replaced(hello_reply.replaced_by, hello_reply.ancestors);
   if (std::exchange(peer->last_refusal, hello_reply.refusal) == hello_reply.refusal) return;
   if (hello_reply.refusal == Refusal::kNotReady) return;
   KEEL_LOG(kWarning, LinkEvent("peer_refused_connection", peer->id, traffic))

@@ -21,6 +21,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -80,7 +81,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
     std::function<void(const std::string& reason)> on_removed;
     // Called each time that a member of another cluster proves that it has replaced this one. Only
     // a cluster with its own CA needs these two.
-    std::function<void(uint64_t cluster_id)> on_replaced;
+    std::function<void(uint64_t cluster_id, const std::set<uint64_t>& ancestors)> on_replaced;
     // Returns the hash of the key that vouches for a restored cluster, or an empty text.
     std::function<std::string()> recovery_signer = [] { return std::string(); };
   };

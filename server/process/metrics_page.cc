@@ -217,6 +217,8 @@ void MetricsPage::AddIdentity(metrics::Page* page) const {
                {"name", info.name},
                {"url", info.client_urls.empty() ? "" : info.client_urls.front()}});
   }
+  page->Add({"keel_raft_base_index", "The log has only the entries after this index."},
+            static_cast<double>(status.log_base.value()));
   page->Add({"keel_awaits_second_voter",
              "1 while a restored cluster refuses writes, because only one member has its data."},
             status.membership->AwaitsSecondVoter(sources_.node->core().config()) ? 1 : 0);
@@ -225,7 +227,7 @@ void MetricsPage::AddIdentity(metrics::Page* page) const {
 }
 
 void MetricsPage::AddPeers(metrics::Page* page) const {
-  const std::vector<peers::PeerCounts> all = sources_.transport->counts();
+  const std::vector<peers::PeerCounts> all = sources_.peers->transport()->counts();
   const std::string self = HexNumber(sources_.node->id().value());
   const auto add_pair = [&](const metrics::Page::Name& name, auto value_of) {
     for (const peers::PeerCounts& counts : all) {
@@ -265,14 +267,36 @@ void MetricsPage::AddPeers(metrics::Page* page) const {
       [](const auto& counts) { return counts.queued_bytes; });
   page->Add({"keel_peer_refused_total", "Refused incoming connections from other members.",
              PageKind::kCounter},
-            static_cast<double>(sources_.transport->refused_count()));
-  for (const auto& [url, called_us] : sources_.transport->old_calls_us()) {
+            static_cast<double>(sources_.peers->transport()->refused_count()));
+  for (const auto& [url, called_us] : sources_.peers->transport()->old_calls_us()) {
     page->Add({"keel_old_member_call_age_seconds",
                "Time since the last call of a member of a cluster that this one has replaced."},
               static_cast<double>(sources_.clock->MonotonicUs() - called_us) / kUsPerSecond,
               {{"url", url}});
   }
+  AddSuccessors(page);
   AddSnapshots(page);
+}
+
+void MetricsPage::AddSuccessors(metrics::Page* page) const {
+  if (const uint64_t id = sources_.peers->replaced_by(); id != 0) {
+    page->Add({"keel_replaced_by_info",
+               "1, with the cluster that has replaced this one, even before the fence is set."},
+              1, {{"cluster_id", HexNumber(id)}});
+  }
+  const auto add = [&](const metrics::Page::Name& name, bool is_rejected) {
+    for (const auto& [id, successor] : sources_.peers->successors()) {
+      if (successor.is_rejected != is_rejected) continue;
+      const uint64_t age_us = sources_.clock->MonotonicUs() - successor.answered_us;
+      page->Add(name, static_cast<double>(age_us) / kUsPerSecond, {{"cluster_id", HexNumber(id)}});
+    }
+  };
+  add({"keel_successor_answer_age_seconds",
+       "Time since the last answer of a cluster that has replaced this one."},
+      false);
+  add({"keel_rejected_answer_age_seconds",
+       "Time since the last answer of a cluster that keelctl switchover undo has rejected."},
+      true);
 }
 
 void MetricsPage::AddSnapshots(metrics::Page* page) const {
@@ -280,7 +304,8 @@ void MetricsPage::AddSnapshots(metrics::Page* page) const {
   std::map<NodeId, Counts> all = sources_.node->sender().counts();
   // Include peers without a snapshot, because Prometheus cannot compute a rate from a series that
   // does not exist.
-  for (const peers::PeerCounts& peer : sources_.transport->counts()) all.try_emplace(peer.peer);
+  for (const peers::PeerCounts& peer : sources_.peers->transport()->counts())
+    all.try_emplace(peer.peer);
   const auto add = [&](const metrics::Page::Name& name, auto value_of) {
     for (const auto& [peer, counts] : all) {
       page->Add(name, static_cast<double>(value_of(counts)), {{"To", HexNumber(peer.value())}});

@@ -13,9 +13,9 @@
 #include "server/config/config.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node.h"
-#include "server/peer/peer_transport.h"
 #include "server/process/archive_runner.h"
 #include "server/process/client_ports.h"
+#include "server/process/peer_port.h"
 #include "server/process/start/data_directory.h"
 #include "server/process/start/start_monitor.h"
 #include "server/process/storage_maintenance.h"
@@ -32,7 +32,7 @@ class MetricsPage {
     node::Node* node = nullptr;
     const metrics::CoreCounts* core_counts = nullptr;
     const DataDirectory* directory = nullptr;
-    const peers::PeerTransport* transport = nullptr;
+    const PeerPort* peers = nullptr;
     const ClientPorts* clients = nullptr;
     const ArchiveRunner* archive = nullptr;
     const StorageMaintenance* maintenance = nullptr;
@@ -52,6 +52,7 @@ class MetricsPage {
   // Called on the core's executor.
   void AddIdentity(metrics::Page* page) const;
   void AddPeers(metrics::Page* page) const;
+  void AddSuccessors(metrics::Page* page) const;
   void AddSnapshots(metrics::Page* page) const;
   // Called on the first client thread.
   void AddShared(metrics::Page* page) const;

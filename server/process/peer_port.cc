@@ -61,7 +61,7 @@ Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
           [this](const std::string& reason) {
             FailAsRemoved(reason + ": this member no longer belongs to the cluster;");
           },
-      .on_replaced = [this](uint64_t cluster_id) { OnReplaced(cluster_id); },
+      .on_replaced = std::bind_front(&PeerPort::OnReplaced, this),
       .recovery_signer =
           [this] {
             api::SealedCa sealed;
@@ -151,26 +151,32 @@ void PeerPort::FailAsRemoved(const std::string& reason) {
                           " away before you start a new member on this machine")});
 }
 
-// The fence is set once for each start, so that root can lift it.
-void PeerPort::OnReplaced(uint64_t cluster_id) {
-  if (replacement_ != Replacement::kNone) return;
-  replacement_ = Replacement::kClaimed;
+void PeerPort::OnReplaced(uint64_t cluster_id, const std::set<uint64_t>& ancestors) {
+  constexpr size_t kSuccessorsMax = 16;
   // If a member was removed meanwhile, a sender that is still trusted repeats its proof.
   const auto still_holds = [this, known = removals_] { return removals_ == known; };
   const auto done = [this, cluster_id](bool is_fenced) {
-    replacement_ = is_fenced ? Replacement::kFenced : Replacement::kNone;
-    if (!is_fenced) return;
+    fences_for_ = 0;
+    if (!is_fenced || std::exchange(successors_[cluster_id].is_logged, true)) return;
     KEEL_LOG(kError, "cluster_replaced")
         .Word("by", HexNumber(cluster_id))
         .Text("reason", "this cluster stops serving: stop its members, and use the new cluster");
   };
-  node::FenceReplacedCluster(node_, environment_.core, {cluster_id, still_holds, done});
+  const node::ReplacementProof proof{cluster_id, ancestors, still_holds, done};
+  if (successors_.size() > kSuccessorsMax) successors_.clear();
+  Successor& successor = successors_[cluster_id];
+  successor.answered_us = environment_.clock->MonotonicUs();
+  successor.is_rejected = proof.IsRejectedIn(*node_->view());
+  if (successor.is_rejected || fences_for_ != 0) return;
+  fences_for_ = cluster_id;
+  node::FenceReplacedCluster(node_, environment_.core, proof);
 }
 
-bool PeerPort::is_replaced() const {
-  const Replacement state = replacement_;
-  return state == Replacement::kClaimed ||
-         (state == Replacement::kFenced && node_->view()->fence() != kv::Fence::kNone);
+uint64_t PeerPort::replaced_by() const {
+  // The fence is in the view before the check ends, so this order leaves no gap.
+  const uint64_t checked = fences_for_;
+  const uint64_t fenced = node_->view()->replaced_by();
+  return fenced != 0 ? fenced : checked;
 }
 
 // A former member may learn that it was removed, but nothing about the data.

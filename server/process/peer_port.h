@@ -10,8 +10,10 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -69,23 +71,30 @@ class PeerPort {
   // Whether the node or another member has reported that the cluster removed this member. Any
   // thread may call it.
   [[nodiscard]] bool is_removed() const { return is_removed_; }
-  // Whether this process has got proof that its cluster was replaced, and root has not lifted the
-  // fence since. Any thread may call it.
-  [[nodiscard]] bool is_replaced() const;
+  // The cluster that has replaced this one, according to the fence or to a proof that is not in the
+  // log yet; otherwise 0. Any thread may call these two.
+  [[nodiscard]] uint64_t replaced_by() const;
+  [[nodiscard]] bool is_replaced() const { return replaced_by() != 0; }
+  // The clusters that have sent this process such a proof. Called on the core's executor.
+  struct Successor {
+    uint64_t answered_us = 0;
+    bool is_rejected = false;
+    bool is_logged = false;
+  };
+  [[nodiscard]] const std::map<uint64_t, Successor>& successors() const { return successors_; }
   // Null until Listen() has succeeded.
   [[nodiscard]] peers::PeerTransport* transport() const { return transport_.get(); }
 
  private:
-  enum class Replacement : uint8_t { kNone, kClaimed, kFenced };
-
   [[nodiscard]] std::string DescribeSelf(bool to_member) const;
   void FailAsRemoved(const std::string& reason);
-  void OnReplaced(uint64_t cluster_id);
+  void OnReplaced(uint64_t cluster_id, const std::set<uint64_t>& ancestors);
 
   const Config& config_;
   const Environment environment_;
   std::atomic<bool> is_removed_ = false;
-  std::atomic<Replacement> replacement_ = Replacement::kNone;
+  std::atomic<uint64_t> fences_for_ = 0;  // the successor whose proof is being checked
+  std::map<uint64_t, Successor> successors_;
   size_t removals_ = 0;  // in the list of members that the transport has
   node::Node* node_ = nullptr;
   std::unique_ptr<node::Bootstrap> bootstrap_;

@@ -1,5 +1,6 @@
 #include "server/api/call/authoriser.h"
 
+#include <string>
 #include <utility>
 
 #include "server/api/translate/errors.h"
@@ -35,9 +36,12 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
   if (NeedsOwner(*caller)) {
     caller->issuer = FindOwner(*caller);
     if (caller->issuer.IsNone()) {
+      const bool has_replaced = !node_->status().membership->replaced().empty();
       return PermissionDenied(
-          "the certificate belongs to no member of this cluster; its host may have been removed: "
-          "use root.pem of a member, or a password");
+          std::string("the certificate belongs to no member of this cluster; its host may have ") +
+          (has_replaced ? "stayed in the old cluster, which this one has replaced and fenced, or "
+                        : "") +
+          "been removed: use root.pem of a member, or a password");
     }
   }
   if (!auth.enabled()) {

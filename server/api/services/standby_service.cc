@@ -23,6 +23,7 @@ void ReportStandby(const kv::Store& store, const Reply& reply) {
       kCopyOverheadBytes);
   response.set_fence(static_cast<api::FenceStep>(store.switchover().fence()));
   response.set_fence_target_id(store.switchover().target_id());
+  response.set_fence_target_urls(store.switchover().target_urls());
   response.set_holds_leases(store.switchover().holds_leases());
   if (const std::optional<kv::StandbyState>& standby = store.standby()) {
     response.set_is_standby(true);
@@ -75,7 +76,9 @@ void PromoteStandby(const PartsPtr& parts, const api::PromoteRequest& message, c
 void ChangeFence(const PartsPtr& parts, const api::FenceRequest& message, const Caller& caller,
                  const Reply& reply) {
   if (!api::FenceStep_IsValid(message.fence())) return reply.Fail(StatusOf(ApiError::kBadRequest));
-  ChangeStandby(parts, kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id()},
+  ChangeStandby(parts,
+                kv::FenceOp{static_cast<kv::Fence>(message.fence()), message.target_id(),
+                            message.target_urls()},
                 caller, reply);
 }
 

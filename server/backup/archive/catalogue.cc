@@ -278,6 +278,7 @@ kv::ArchiveRecord EncodeCatalogue(const Catalogue& catalogue) {
   }
   kv::Encoder body_encoder(&record.body);
   VisitBody(body_encoder, body);
+  for (const uint64_t id : body.rejected) body_encoder(id);
   kv::Encoder tail_encoder(&record.tail);
   VisitTail(tail_encoder, catalogue, last_run);
   return record;
@@ -289,6 +290,7 @@ Result<Catalogue> DecodeCatalogue(const kv::ArchiveRecord& record) {
   std::vector<Run> last_run;
   kv::Decoder body(record.body);
   VisitBody(body, catalogue);
+  for (uint64_t id = 0; body.ok() && !body.Finished(); catalogue.rejected.insert(id)) body(id);
   kv::Decoder tail(record.tail);
   VisitTail(tail, catalogue, last_run);
   catalogue.runs.insert(catalogue.runs.end(), last_run.begin(), last_run.end());

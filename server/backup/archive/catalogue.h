@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -141,8 +142,9 @@ struct Catalogue {
   // The newest manifests that the other clusters of the family had at the restore. A cluster that
   // has written none since is replaced by this one.
   std::vector<Timeline> replaced;
-  std::string address;  // empty: the cluster has no archive
-  KeyName key = {};     // of the current timeline; earlier ones may have used other derived keys
+  std::set<uint64_t> rejected = {};  // the clusters whose takeover an operator has undone
+  std::string address;               // empty: the cluster has no archive
+  KeyName key = {};  // of the current timeline; earlier ones may have used other derived keys
   std::vector<FormerAddress> former_addresses;
   // The newest value of the setting, which holds for all moments.
   bool has_encryption_at_rest = false;

@@ -69,6 +69,21 @@ bool HasSuccessor(const std::string& cluster, const Histories& read,
   });
 }
 
+// A rejection also covers the descendants. It no longer counts if the operator has evidently
+// changed their mind: the head has replaced the last manifest of the cluster that rejects it, or
+// has taken writes long after that. The clocks thus only decide whether a restore asks.
+bool IsRejectedBy(const Head& head, const Head& other) {
+  constexpr uint64_t kOutlivedMs = 300'000;
+  const Catalogue& own = head.catalogue();
+  const auto is_own = [&own](uint64_t id) {
+    return id == own.cluster_id || std::ranges::count(own.ancestors, id, &Ancestor::cluster_id) > 0;
+  };
+  return std::ranges::any_of(other.catalogue().rejected, is_own) &&
+         !Includes(own.replaced, other.catalogue().timelines.back()) &&
+         own.EndAfter(own.bases.back()).time_ms <=
+             other.manifest->times.clock.time_ms + kOutlivedMs;
+}
+
 // Adds the object to the last run if it exists and continues it.
 Result<bool> TryToAppend(const ObjectId& object, Archive* archive) {
   Run& run = archive->manifest.catalogue.runs.back();
@@ -205,12 +220,16 @@ Result<std::vector<Head>> ListHeads(ObjectStore* place, const Keys& keys,
 }
 
 std::vector<Head> CurrentHeads(const std::vector<Head>& heads) {
-  std::vector<Head> current = heads;
-  std::erase_if(current, [&heads](const Head& head) {
-    return head.catalogue().bases.empty() || std::ranges::any_of(heads, [&head](const Head& other) {
-             return !other.catalogue().bases.empty() &&
-                    Includes(other.catalogue().replaced, head.catalogue().timelines.back());
-           });
+  std::vector<Head> valid = heads;
+  std::erase_if(valid, [&heads](const Head& head) {
+    return head.catalogue().bases.empty() ||
+           std::ranges::any_of(heads, [&](const Head& other) { return IsRejectedBy(head, other); });
+  });
+  std::vector<Head> current = valid;
+  std::erase_if(current, [&valid](const Head& head) {
+    return std::ranges::any_of(valid, [&head](const Head& other) {
+      return Includes(other.catalogue().replaced, head.catalogue().timelines.back());
+    });
   });
   return current;
 }

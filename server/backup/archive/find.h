@@ -51,7 +51,8 @@ struct Head {
 // first. If `cluster` is not empty, it reads only the folder with that name.
 [[nodiscard]] Result<std::vector<Head>> ListHeads(ObjectStore* place, const Keys& keys,
                                                   const std::string& cluster = "");
-// Returns the heads that have a base, and that no restored cluster with a base has replaced.
+// Returns the heads that have a base, that no other cluster has rejected, and that none of the
+// remaining ones has replaced.
 [[nodiscard]] std::vector<Head> CurrentHeads(const std::vector<Head>& heads);
 
 // Lets a restored or forced cluster replace the heads of its family. Returns their highest

@@ -42,7 +42,8 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .is_ready = !is_paused_ && !(is_replaced_ && is_replaced_()) &&
                       view->applied_term() == status.term && BelongsTo(*view),
           .config = status.config,
-          .membership = status.membership};
+          .membership = status.membership,
+          .rejected = view->rejected()};
 }
 
 void NodeArchiveSource::Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) {

@@ -95,6 +95,7 @@ Status Archiver::Begin(const ArchiveSource::SourceStatus& status) {
   // Without an archive, only a move that is not noted yet needs records.
   if (folder == nullptr && first.former_addresses.empty() && first.first_serial <= first.serial())
     return {};
+  first.rejected = status.rejected;
   if (first.is_cut_off) {
     const backup::Base& base = first.bases.back();
     const std::span<const backup::Run> runs = first.RunsAfter(base.at.index);

@@ -17,6 +17,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -59,6 +60,7 @@ class ArchiveSource {
     bool is_ready = true;
     std::shared_ptr<const raft::Config> config = {};  // may be null, like the next field
     std::shared_ptr<const node::Membership> membership = {};
+    std::set<uint64_t> rejected = {};  // see backup::Catalogue
   };
   [[nodiscard]] virtual SourceStatus Poll() = 0;
   // Reads entries from `first` on: at least one, and more up to the size limit. The callback may

@@ -86,6 +86,8 @@ void Archiver::Leadership::Flush(Index through, OnceCallback<> done) {
 
 bool Archiver::Leadership::Follow(const SourceStatus& status) {
   if (!recorder_.Follow(status.records->catalogue())) return false;
+  // A new timeline begins with a manifest, so a restore learns of the change at once.
+  if (status.rejected != draft().rejected) return false;
   if (writer_.has_value() && status.log_base > writer_->at().index &&
       !KEEL_MUTANT(kArchiveGapSkipped)) {
     has_lost_log_ = true;

@@ -38,6 +38,7 @@ std::string NewCluster::ConfigEntry() const {
   }
   node::Membership membership(std::move(infos), version);
   membership.set_replaced(replaced);
+  membership.set_ancestors(ancestors);
   return raft::Config::OfMembers(std::move(roles)).Encode(membership.Encode());
 }
 

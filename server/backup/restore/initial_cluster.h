@@ -23,7 +23,8 @@ struct NewCluster {
   std::vector<node::MemberInfo> members;  // including their ids
   node::ClusterVersion version;
   NodeId only_voter = {};            // the others have yet to join; none: all are voters
-  std::set<uint64_t> replaced = {};  // see node::Membership
+  std::set<uint64_t> replaced = {};  // node::Membership explains these two
+  std::set<uint64_t> ancestors = {};
 
   [[nodiscard]] const node::MemberInfo* Find(std::string_view name) const;
   // Returns the payload of a config entry.

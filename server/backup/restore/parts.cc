@@ -54,6 +54,7 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   if (!decoded.membership.has_value()) return old;
   old.members = decoded.membership->members();
   old.replaced = decoded.membership->replaced();
+  old.ancestors = decoded.membership->ancestors();
   return old;
 }
 
@@ -269,7 +270,11 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
   if (options.replaces) {
     member.cluster.replaced = former.replaced;
     member.cluster.replaced.insert(options.also_replaced.begin(), options.also_replaced.end());
-    if (old.cluster_id != 0) member.cluster.replaced.insert(old.cluster_id);
+    member.cluster.ancestors = former.ancestors;
+    if (old.cluster_id != 0) {
+      member.cluster.replaced.insert(old.cluster_id);
+      member.cluster.ancestors.insert(old.cluster_id);
+    }
     // The backup may be older than the last recovery or restore.
     for (const backup::Head& head : options.heads) {
       if (head.catalogue().family_id == catalogue.family_id)

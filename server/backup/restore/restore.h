@@ -82,6 +82,7 @@ struct RestoreOptions {
     std::vector<node::MemberInfo> members;
     std::string sealed_ca;
     std::set<uint64_t> replaced;
+    std::set<uint64_t> ancestors;
     std::string config;      // the payload of its last config entry
     std::string archive;     // its address; empty: none
     uint64_t fenced_by = 0;  // the cluster that has taken over; 0: none

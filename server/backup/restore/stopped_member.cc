@@ -274,6 +274,7 @@ class DirectoryReader {
     member_.revision = view->revision();
     member_.archive = view->settings().TextOr(kv::Setting::kArchive, member_.archive);
     KEEL_ASSIGN_OR_RETURN(member_.catalogue, backup::DecodeCatalogue(view->archive()->catalogue()));
+    member_.catalogue.rejected = view->rejected();  // the archive may not have learnt of it
     if (!machine_->store().alarms().raised().contains({kv::AlarmKind::kCorrupt, member_.id}))
       return {};
     return DataLoss("its data differs from that of the other members (alarm CORRUPT)");

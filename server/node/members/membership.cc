@@ -152,6 +152,9 @@ std::string Membership::Encode() const {
     if (!member.key_hash.empty()) AppendLengthPrefixed(&bytes, member.key_hash);
   }
   for (const uint64_t id : replaced_) AppendFixed64(&bytes, id);
+  // No cluster has the id 0, so it separates the two lists.
+  if (!ancestors_.empty()) AppendFixed64(&bytes, 0);
+  for (const uint64_t id : ancestors_) AppendFixed64(&bytes, id);
   return bytes;
 }
 
@@ -188,10 +191,15 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     if (!members.empty() && members.back().id >= member.id) return std::nullopt;
     membership.members_.push_back(std::move(member));
   }
-  std::set<uint64_t>& replaced = membership.replaced_;
+  std::set<uint64_t>* ids = &membership.replaced_;
   for (uint64_t id = 0, before = 0; !reader.AtEnd(); before = id) {
-    if (!reader.ReadFixed64(&id) || id <= before) return std::nullopt;
-    replaced.insert(id);
+    if (!reader.ReadFixed64(&id)) return std::nullopt;
+    if (id == 0 && ids == &membership.replaced_ && !reader.AtEnd()) {
+      ids = &membership.ancestors_;
+      continue;
+    }
+    if (id <= before) return std::nullopt;
+    ids->insert(id);
   }
   return membership;
 }

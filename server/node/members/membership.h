@@ -63,6 +63,9 @@ class Membership {
   // The ids of the clusters whose place this one has taken, by a recovery or a restore.
   [[nodiscard]] const std::set<uint64_t>& replaced() const { return replaced_; }
   void set_replaced(std::set<uint64_t> ids) { replaced_ = std::move(ids); }
+  // Those of them from which its data comes.
+  [[nodiscard]] const std::set<uint64_t>& ancestors() const { return ancestors_; }
+  void set_ancestors(std::set<uint64_t> ids) { ancestors_ = std::move(ids); }
 
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
@@ -87,6 +90,7 @@ class Membership {
   std::vector<MemberInfo> members_;
   ClusterVersion version_;
   std::set<uint64_t> replaced_;
+  std::set<uint64_t> ancestors_;
 };
 
 // The decoded payload of a config entry.

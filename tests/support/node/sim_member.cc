@@ -160,12 +160,12 @@ void SimMember::MakeTransport(const node::MemberFiles& files,
       .seed = prng_.Next(),
       .commit = [this] { return node_->core().commit(); },
       .on_replaced =
-          [this, has_begun = false](uint64_t successor) mutable {
-            if (!std::exchange(has_begun, true)) {
-              node::FenceReplacedCluster(
-                  node_.get(), node_role_.get(),
-                  {successor, [] { return true; }, [](bool /*is_fenced*/) {}});
-            }
+          [this, is_running = std::make_shared<bool>()](uint64_t successor,
+                                                        const std::set<uint64_t>& ancestors) {
+            if (std::exchange(*is_running, true)) return;
+            node::FenceReplacedCluster(node_.get(), node_role_.get(),
+                                       {successor, ancestors, [] { return true; },
+                                        [is_running](bool /*is_fenced*/) { *is_running = false; }});
           }});
   environment->transport = tcp_transport_.get();
   environment->on_members = [this](auto members, auto config) {

@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "net/io/network.h"
@@ -30,7 +31,7 @@ class TcpTransport final : public node::Transport,
     uint64_t election_timeout_ms = 0;
     uint64_t seed = 0;
     std::function<Index()> commit;
-    std::function<void(uint64_t successor)> on_replaced;
+    std::function<void(uint64_t successor, const std::set<uint64_t>& ancestors)> on_replaced;
   };
   explicit TcpTransport(Options options);
 

@@ -426,5 +426,5 @@ def test_a_switch_works_beside_a_follower_and_after_a_new_password(keel):
         with make_cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
             assert again.wait(COMMAND_S) != 0
             assert "switched over already" in again.log.read_text()
-        run(KEELCTL, "switchover", "undo", f"--endpoints={endpoints(source)}", "--user=root:another password")
+        run(KEELCTL, "switchover", "undo", "--force", f"--endpoints={endpoints(source)}", "--user=root:another password")
         assert Client(keel.members[0], password="another password").keys() == writer.client.keys()

@@ -82,6 +82,7 @@ def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(cluster):
         assert renew(Client(target.members[0]), holder) == 3600
         assert findings(target, 0) == []
         assert "nothing is left to do" in switch(source, target, code=1)
+        assert f"runs at http://{endpoints(target)}" in keelctl("switchover", "undo", f"--endpoints={endpoints(source)}", code=1)
     keelctl("alarm", "disarm", f"--endpoints={endpoints(source)}")
     restart(source)
     for member in source.members:
@@ -110,7 +111,7 @@ def test_a_switch_that_was_interrupted_at_either_step_of_the_fence_is_finished(c
                 try:
                     assert "has caught up" in follower.stdout.readline()
                     target_id = Client(target.members[0]).call("Range", key=b"key").header.cluster_id
-                    for step in steps:
+                    for step in (1, 0, *steps):  # an earlier switch to the same target was undone
                         # A FenceRequest has the same fields as the beginning of this message.
                         request = pb.ResponseHeader(cluster_id=step, member_id=target_id).SerializeToString()
                         source.members[0].call("/keel.api.Standby/Fence", request, CALL_S)

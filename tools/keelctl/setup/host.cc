@@ -25,8 +25,10 @@
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
 #include "server/storage/encryption/master_key.h"
+#include "tools/keelctl/calls/http.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/metrics.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/setup/ca.h"
 #include "tools/keelctl/text/file.h"
@@ -60,6 +62,19 @@ Status CheckPlain(const Host::Cluster& cluster) {
                             Quote(names.empty() ? urls.front() : names.front()) +
                             ", which is no plain name or URL: find out who has set it, and correct "
                             "or remove that member");
+}
+
+// The metrics also answer without a majority, which an old member may never get again.
+Status CheckNotFenced(const CallsOptions& member) {
+  const auto page = HttpGet(member, member.endpoints.front(), "/metrics", member.dial_timeout_us);
+  const Metrics metrics = page.ok() ? Metrics::Parse(page->body) : Metrics();
+  const std::string successor = metrics.Label("keel_replaced_by_info", "cluster_id");
+  if (successor.empty() && metrics.ValueOr("keel_fenced", 0) == 0) return {};
+  return FailedPrecondition(
+      "the member runs, but its cluster is fenced, because " +
+      (successor.empty() ? "another one" : "the cluster " + successor) +
+      " has taken over. To join that cluster, stop keeld and move its data away first. If the "
+      "takeover was a mistake, stop that cluster, and run `keelctl switchover undo`");
 }
 
 }  // namespace
@@ -385,6 +400,7 @@ Status Host::Start(Until until) {
   for (auto next_note = now + kStartNoteInterval;;
        interrupt::SleepUntil(now + kStartPollInterval)) {
     const Status serves = CheckServes(until);
+    if (until == Until::kItServes) KEEL_RETURN_IF_ERROR(CheckNotFenced(calls_->options()));
     if (serves.ok()) return {};
     const bool runs = service_->IsRunning();
     if (interrupt::StopRequested()) return Cancelled("interrupted");

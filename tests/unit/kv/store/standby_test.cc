@@ -325,6 +325,26 @@ TEST(Switchover, AFenceIsForOneTargetAndAdvancesStepByStep) {
   EXPECT_EQ(world.Put("a", "1").error, KvError::kNone);
 }
 
+TEST(Switchover, OnlyAnOperatorFencesForARejectedTargetAgain) {
+  StoreWorld world;
+  const auto fence_itself = [&world](uint64_t successor) {
+    return world.ApplyBytes(EncodeClusterCommand(FenceOp{Fence::kWrites, successor})).error;
+  };
+  EXPECT_EQ(fence_itself(7), KvError::kNone);
+  world.Restart();
+  EXPECT_EQ(world.store().view()->replaced_by(), 7U);
+  world.Apply(FenceOp());
+  world.Restart();
+  EXPECT_EQ(fence_itself(7), KvError::kFenceLifted);
+  EXPECT_EQ(fence_itself(8), KvError::kNone);
+  world.Apply(FenceOp());
+  EXPECT_EQ(world.Apply(FenceOp{Fence::kWrites, 7, "http://target"}).error, KvError::kNone);
+  world.Restart();
+  EXPECT_EQ(world.store().view()->rejected(), std::set<uint64_t>{8});
+  EXPECT_EQ(world.store().view()->replaced_by(), 0U);
+  EXPECT_EQ(world.store().switchover().target_urls(), "http://target");
+}
+
 TEST(Switchover, ARestoreLiftsTheFence) {
   StoreWorld world;
   world.Apply(FenceOp{Fence::kWrites, 7});

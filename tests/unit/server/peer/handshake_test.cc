@@ -53,6 +53,7 @@ TEST_F(HandshakeTest, RefusesAnotherVersionClusterOrMember) {
 TEST_F(HandshakeTest, TellsOnlyAReplacedClusterThatItIs) {
   node::Membership members({{.id = kSelf}});
   members.set_replaced({3, 4});
+  members.set_ancestors({3});
   checker_.SetMembers(
       std::make_shared<node::Membership>(node::Membership::Decode(members.Encode()).value()),
       nullptr);
@@ -61,6 +62,7 @@ TEST_F(HandshakeTest, TellsOnlyAReplacedClusterThatItIs) {
         checker_.CheckHello({.cluster_id = cluster_id, .from = kOther}, Index());
     EXPECT_EQ(reply.refusal, Refusal::kCluster);
     EXPECT_EQ(DecodeHelloReply(EncodeHelloReply(reply))->replaced_by, cluster_id == 6 ? 0U : 5U);
+    EXPECT_EQ(DecodeHelloReply(EncodeHelloReply(reply))->ancestors.contains(3), cluster_id != 6);
   }
 }
 

@@ -88,8 +88,14 @@ Status Promote(Calls& calls, const kv::PromoteOp& op) {
   return now.ok() && !now->is_standby() ? Status() : promoted;
 }
 
-Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id) {
+Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id,
+                                      const CallsOptions& target) {
+  std::vector<std::string> urls = target.endpoints;
+  for (std::string& url : urls) {
+    if (url.find("://") == std::string::npos) url.insert(0, target.tls ? "https://" : "http://");
+  }
   api::FenceRequest request;
+  request.set_target_urls(Join(urls, ","));
   request.set_fence(step);
   request.set_target_id(target_id);
   return source.Any<api::StandbyResponse>(method::kFence, request, {.is_idempotent = true});

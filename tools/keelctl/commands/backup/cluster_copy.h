@@ -70,7 +70,8 @@ ExitCode FailToCopy(const CommandContext& context, const Status& status);
 ExitCode FollowUntilPromoted(CommandContext& context, Copier* copier);
 // Succeeds if the cluster is no standby in the end, even if the reply to the promotion was lost.
 Status Promote(Calls& calls, const kv::PromoteOp& op);
-Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id);
+Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id,
+                                      const CallsOptions& target = {});
 
 // Returns a command for the cluster that `options` reach. It asks for the password.
 [[nodiscard]] std::string CommandFor(const CallsOptions& options, const std::string& words);

@@ -219,7 +219,8 @@ class Migration {
   Status SwitchFromKeel(Copier* copier) {
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse target, ReadStandby(copier->target()));
     const uint64_t target_id = target.header().cluster_id();
-    KEEL_RETURN_IF_ERROR(SetFence(from_, api::FENCE_WRITES, target_id).status());
+    KEEL_RETURN_IF_ERROR(
+        SetFence(from_, api::FENCE_WRITES, target_id, copier->target().options()).status());
     // The leader renews leases until it has applied the fence. It answers about an unknown lease
     // only after it has applied all that is committed.
     KEEL_RETURN_IF_ERROR(from_

@@ -26,6 +26,8 @@ bool IsBetterSource(const RestoreSource* one, const RestoreSource* other) {
 // A successor that has not seen the end of an archive does not replace it: its cluster has gone on.
 bool Replaces(const RestoreSource& one, const RestoreSource& other) {
   if (!one.replaces.contains(other.cluster_id)) return false;
+  // The archive may not know yet that an operator has undone the replacement.
+  if (!other.is_backup() && other.catalogue.rejected.contains(one.cluster_id)) return false;
   const bool knows_archives = !one.is_running && one.kind != SourceKind::kSnapshot;
   return other.kind != SourceKind::kArchive || !knows_archives ||
          Includes(one.catalogue.replaced, other.catalogue.timelines.back());

@@ -1,8 +1,17 @@
-// switchover confirm, undo: the steps after `migrate --switch`.
+// switchover confirm, undo: the steps after `migrate --switch`, or after a mistaken replacement.
 
+#include <chrono>
+#include <string>
+#include <vector>
+
+#include "base/text.h"
+#include "tools/keelctl/calls/http.h"
+#include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/metrics.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/cluster_copy.h"
+#include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -27,9 +36,63 @@ ExitCode RunSwitchoverConfirm(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+// The successor may have another CA. These pages are only hints: calls with a login do the rest.
+std::vector<Metrics> ReadPages(const CallsOptions& given, const std::vector<std::string>& urls) {
+  return QueryEach(urls, [&given](const std::string& url) {
+    CallsOptions options = given;
+    if (url.starts_with("https://") && !options.tls.has_value()) options.tls.emplace();
+    if (options.tls.has_value()) options.tls->verifies_server = false;
+    const auto page = HttpGet(options, url, "/metrics", given.dial_timeout_us);
+    return page.ok() ? Metrics::Parse(page->body) : Metrics();
+  });
+}
+
+// Returns the sign that a successor runs, or an empty text. It looks at the given endpoints, those
+// of the target of a switchover, and those of the members, who call their former peers every
+// second.
+std::string FindRunningSuccessor(const CallsOptions& given, Calls& source,
+                                 const api::StandbyResponse& fence) {
+  constexpr int kSilenceSeconds = 4;
+  std::vector<std::string> urls = SplitList(fence.fence_target_urls());
+  urls.insert(urls.end(), given.endpoints.begin(), given.endpoints.end());
+  const auto list = source.Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest())
+                        .value_or(pb::MemberListResponse());
+  for (const pb::Member& member : list.members())
+    urls.insert(urls.end(), member.clienturls().begin(), member.clienturls().end());
+  for (bool has_waited = false;; has_waited = true) {
+    const std::vector<Metrics> pages = ReadPages(given, urls);
+    std::string sign;
+    for (size_t i = 0; i < urls.size(); ++i) {
+      const MemberLabels member = FindMemberLabels(pages[i]).value_or(MemberLabels());
+      if (member.id != 0 && member.cluster_id == fence.fence_target_id() &&
+          pages[i].ValueOr("keel_standby", 0) == 0) {
+        return "the cluster " + Hex(member.cluster_id) + " runs at " + Printable(urls[i]);
+      }
+      if (member.cluster_id != fence.header().cluster_id()) continue;
+      for (const auto& [id, age] :
+           pages[i].ByLabel("keel_successor_answer_age_seconds", "cluster_id")) {
+        if (age < kSilenceSeconds)
+          sign = "the cluster " + Printable(id) + " runs, and answers the member " +
+                 Printable(member.name);
+      }
+    }
+    if (sign.empty() || has_waited) return sign;
+    // The successor may have been stopped a moment ago.
+    interrupt::SleepUntil(std::chrono::steady_clock::now() + std::chrono::seconds(kSilenceSeconds));
+  }
+}
+
 ExitCode RunSwitchoverUndo(CommandContext& context) {
-  CallsOptions options = context.calls().options();
+  const CallsOptions& given = context.calls().options();
+  CallsOptions options = given;
   options.avoid_fenced = false;
+  // The successor may have taken over some of the endpoints.
+  const std::vector<Metrics> pages = ReadPages(given, given.endpoints);
+  std::vector<std::string> fenced;
+  for (size_t i = 0; i < pages.size(); ++i) {
+    if (pages[i].ValueOr("keel_fenced", 0) != 0) fenced.push_back(given.endpoints[i]);
+  }
+  if (!fenced.empty()) options.endpoints = fenced;
   Calls source(options);
   const auto before = source.Any<api::StandbyResponse>(
       method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
@@ -41,11 +104,19 @@ ExitCode RunSwitchoverUndo(CommandContext& context) {
     return context.Fail(ExitCode::kError,
                         "this cluster is not fenced: run the command at the source");
   }
+  const std::string sign =
+      context.flags().Switch("force") ? "" : FindRunningSuccessor(given, source, *before);
+  if (!sign.empty()) {
+    return context.Fail(ExitCode::kError,
+                        "nothing has changed, because " + sign +
+                            ", and both clusters would take writes: stop all its members first, or "
+                            "add --force if you cannot");
+  }
   const auto lifted = SetFence(source, api::FENCE_NONE, 0);
   if (!lifted.ok()) return context.Fail(lifted.status());
   context.Out(
       "The fence is lifted. This cluster serves clients again; make sure that the cluster " +
-      Hex(before->fence_target_id()) + " does not.\n");
+      Hex(before->fence_target_id()) + " does not.\nThat cluster cannot fence this one again.\n");
   return ExitCode::kSuccess;
 }
 
@@ -54,14 +125,18 @@ constexpr std::string_view kSwitchoverConfirmDetails =
     "at the target until you confirm that all members of etcd are stopped.\n";
 constexpr std::string_view kSwitchoverUndoDetails =
     "Run it at the source, and only if the target is still a standby or is stopped for good.\n"
-    "Writes that the target has taken do not come back.\n";
+    "Writes that the target has taken do not come back. It also undoes a mistaken replacement,\n"
+    "which then cannot fence this cluster again, and which a restore passes over.\n";
+constexpr Flag kSwitchoverUndoFlags[] = {
+    {"force", 0, FlagKind::kSwitch, "false", "lift the fence although the other cluster runs"}};
 
 const Registration kSwitchoverCommands(
     heading::kMigration, 20,
     {{"switchover confirm", "", "Confirms that the source is stopped, so that leases expire again",
       RunSwitchoverConfirm, kSwitchoverConfirmDetails},
-     {"switchover undo", "", "Lifts the fence of a source, so that it serves clients again",
-      RunSwitchoverUndo, kSwitchoverUndoDetails}},
+     {"switchover undo", "[options]",
+      "Lifts the fence of a source, so that it serves clients again", RunSwitchoverUndo,
+      kSwitchoverUndoDetails, kSwitchoverUndoFlags}},
     "The steps after migrate --switch");
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/clocks.h"
 #include "tools/keelctl/commands/cluster/space.h"
+#include "tools/keelctl/commands/cluster/takeover.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 #include "tools/keelctl/text/units.h"
@@ -36,12 +37,6 @@ struct Case {
 };
 
 std::string Number(double number) { return Fixed(number, 0); }
-
-bool HasMetric(const Survey& survey, std::string_view name) {
-  return std::ranges::any_of(survey.members, [name](const SurveyedMember& each) {
-    return each.metrics.ValueOr(name, 0) != 0;
-  });
-}
 
 // Without a quorum, a replacement takes effect only when the other members are back, and would then
 // remove a healthy member. A quorum is proved only by a linearizable read, not by members that
@@ -138,7 +133,7 @@ void CheckQuorum(const Case& c) {
             .meaning = "writes wait until one is elected",
             .advice = "wait a few seconds; if it persists, check the network between the members "
                       "and their disks"});
-  } else if (!c.after.read_ms && !HasMetric(c.after, "keel_fenced")) {
+  } else if (!c.after.read_ms && !c.after.HasMetric("keel_fenced")) {
     c.Find({.name = "reads-fail",
             .what = "a read through consensus failed: " + c.after.read_reason,
             .meaning = "the leader does not hear from a majority in time",
@@ -433,34 +428,7 @@ void CheckBackups(const Case& c) {
   for (Finding& each : DiagnoseBackups(c.after)) c.Find(std::move(each));
 }
 
-void CheckStandby(const Case& c) {
-  if (HasMetric(c.after, "keel_fenced")) {
-    c.Find({.name = "fenced",
-            .what = "a switchover, a recovery or a restore has fenced this cluster",
-            .meaning = "it refuses writes, renewals, linearizable reads and watches",
-            .advice = "use the cluster that has taken over, or finish `keelctl migrate --switch`; "
-                      "run `keelctl switchover undo` only if that cluster takes no writes"});
-  }
-  if (HasMetric(c.after, "keel_leases_held")) {
-    c.Find({.severity = Severity::kWarning,
-            .name = "leases-held",
-            .what = "nobody has confirmed that the source of the switchover is stopped",
-            .meaning = "no lease expires, so the locks of clients that have died stay taken",
-            .advice = "stop all members of the source, then run `keelctl switchover confirm`"});
-  }
-  constexpr double kLagSecondsMax = 60;
-  const SurveyedMember* leader = c.after.leader();
-  if (leader == nullptr || leader->metrics.ValueOr("keel_standby", 0) == 0) return;
-  const double complete = leader->metrics.ValueOr("keel_standby_complete_time_seconds", 0);
-  const double lag = leader->metrics.ValueOr("keel_clock_seconds", 0) - complete;
-  if (lag <= kLagSecondsMax) return;
-  c.Find({.severity = Severity::kWarning,
-          .name = "standby-behind",
-          .what = complete == 0 ? "the standby has not caught up yet"
-                                : "the standby is " + HumanSeconds(lag) + " behind its source",
-          .meaning = "if the source is lost now, its later writes are lost too",
-          .advice = "check that `keelctl standby follow` is running, and read its messages"});
-}
+void CheckStandby(const Case& c) { DiagnoseTakeover(c.after, c.findings); }
 
 void CheckHistory(const Case& c) {
   const SurveyedMember* leader = c.after.leader();
@@ -485,6 +453,8 @@ constexpr std::array<void (*)(const Case&), 17> kChecks = {
 
 std::vector<Finding> Diagnose(const Survey& before, const Survey& after,
                               const Thresholds& thresholds) {
+  // Any other advice would bring the old cluster back, or take a member of the new one for lost.
+  if (!after.ReplacedBy().empty()) return {DiagnoseReplaced(after)};
   std::vector<Finding> findings;
   const Case c{.before = before, .after = after, .thresholds = thresholds, .findings = &findings};
   for (const auto check : kChecks) check(c);

@@ -186,15 +186,17 @@ ExitCode RunDoctor(CommandContext& context) {
   Thresholds thresholds;
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
   std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
-  for (const SurveyedMember& each : after->members) {
-    CheckPastDamage(each, &findings);
-    CheckCertificates(each, &findings);
-    CheckSealedCa(context.calls(), each, &findings);
+  if (after->ReplacedBy().empty()) {
+    for (const SurveyedMember& each : after->members) {
+      CheckPastDamage(each, &findings);
+      CheckCertificates(each, &findings);
+      CheckSealedCa(context.calls(), each, &findings);
+    }
+    DiagnoseMemberSetup(*after, &findings);
+    CheckOverriddenFlags(*after, &findings);
+    if (const SurveyedMember* leader = after->leader()) CheckTables(*leader, &findings);
+    if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   }
-  DiagnoseMemberSetup(*after, &findings);
-  CheckOverriddenFlags(*after, &findings);
-  if (const SurveyedMember* leader = after->leader()) CheckTables(*leader, &findings);
-  if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },
                              .json = [&] { return AsJson(findings); }}));

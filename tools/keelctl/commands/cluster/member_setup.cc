@@ -43,9 +43,14 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
   // An old member calls at least once a second.
   constexpr double kCallAgeSecondsMax = 30;
   std::set<std::string> old_members;
+  std::set<std::string> rejected;
   for (const SurveyedMember& each : survey.members) {
     for (const auto& [url, age] : each.metrics.ByLabel("keel_old_member_call_age_seconds", "url")) {
       if (age < kCallAgeSecondsMax) old_members.insert(Printable(url));
+    }
+    for (const auto& [id, age] :
+         each.metrics.ByLabel("keel_rejected_answer_age_seconds", "cluster_id")) {
+      if (age < kCallAgeSecondsMax) rejected.insert(Printable(id));
     }
     if (each.metrics.ValueOr("keel_recovery_key_on_host", 0) != 0) {
       warn({.name = "recovery-key-on-host",
@@ -65,6 +70,13 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
           .what = "members of a replaced cluster still run at " + Join(old_members, ", "),
           .meaning = "clients that reach them get errors or old data",
           .advice = "run `systemctl disable --now keeld` on those hosts"});
+  }
+  if (!rejected.empty()) {
+    warn({.name = "rejected-cluster",
+          .what =
+              "the rejected cluster " + Join(rejected, ", ") + " runs at the address of a member",
+          .meaning = "it cannot fence this cluster, but clients that reach it lose their writes",
+          .advice = "stop keeld there, move its data away, and let the host join with --replace"});
   }
   if (survey.voters() != 1) return;
   warn({.name = "single-voter",

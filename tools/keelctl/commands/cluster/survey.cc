@@ -118,10 +118,14 @@ void ReadThroughConsensus(Calls& calls, Survey* survey, uint64_t timeout_us) {
   }
 }
 
-// Nobody can log in while the cluster has no leader, but the metrics need no login. Returns nothing
-// if a member has a leader, or if none has Keel's metrics.
-std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us) {
-  std::map<uint64_t, SurveyedMember> by_id;
+std::string SuccessorOf(const SurveyedMember& member) {
+  return member.metrics.Label("keel_replaced_by_info", "cluster_id");
+}
+
+// Nobody can log in while the cluster commits nothing, and the successor of a replaced cluster may
+// refuse the login at one of its endpoints. But the metrics need no login. Returns nothing if they
+// show no such cause, or if no member has Keel's metrics.
+std::optional<Survey> SurveyByMetrics(Calls& calls, uint64_t timeout_us) {
   const auto query = [&](const std::string& endpoint) {
     // FetchMetrics() would try gRPC too, and so wait for another login.
     const auto page = HttpGet(calls.options(), endpoint, "/metrics", timeout_us);
@@ -129,10 +133,25 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
                           .answers = true,
                           .metrics = page.ok() ? Metrics::Parse(page->body) : Metrics()};
   };
-  for (SurveyedMember& each : QueryEach(calls.options().endpoints, query)) {
+  std::vector<SurveyedMember> replies = QueryEach(calls.options().endpoints, query);
+  // The first reply says which cluster is meant.
+  std::ranges::stable_partition(replies,
+                                [](const auto& each) { return !SuccessorOf(each).empty(); });
+  uint64_t cluster_id = 0;
+  bool has_leader = false;
+  Survey survey;
+  std::map<uint64_t, SurveyedMember> by_id;
+  for (SurveyedMember& each : replies) {
     const std::optional<MemberLabels> labels = FindMemberLabels(each.metrics);
     if (!labels.has_value()) continue;
-    if (each.metrics.ValueOr("etcd_server_has_leader", 0) != 0) return std::nullopt;
+    each.status.mutable_header()->set_member_id(labels->id);
+    each.status.mutable_header()->set_cluster_id(labels->cluster_id);
+    if (cluster_id == 0) cluster_id = labels->cluster_id;
+    if (cluster_id != labels->cluster_id) {
+      survey.foreign_endpoints.push_back(std::move(each));
+      continue;
+    }
+    has_leader |= each.metrics.ValueOr("etcd_server_has_leader", 0) != 0;
     for (const auto& [peer, one] : each.metrics.ByLabel("etcd_network_known_peers", "Remote")) {
       by_id.try_emplace(ParseUint(peer, 16).value_or(0),
                         SurveyedMember{.endpoint = "(unknown)",
@@ -145,25 +164,35 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
     each.status.set_raftterm(number("keel_raft_term"));
     each.status.set_raftappliedindex(number("etcd_server_proposals_applied_total"));
     each.status.set_dbsize(static_cast<int64_t>(number("etcd_mvcc_db_total_size_in_bytes")));
-    each.status.mutable_header()->set_member_id(labels->id);
-    each.status.mutable_header()->set_cluster_id(labels->cluster_id);
+    if (number("etcd_server_is_leader") != 0) each.status.set_leader(labels->id);
+    each.member.set_islearner(number("etcd_server_is_learner") != 0);
+    each.status.set_islearner(each.member.islearner());
     by_id[labels->id] = std::move(each);
   }
   if (by_id.empty()) return std::nullopt;
-  Survey survey{.read_reason = "there is no leader"};
   for (auto& [id, member] : by_id) {
     member.member.set_id(id);
     survey.members.push_back(std::move(member));
   }
+  survey.read_reason = has_leader ? "the majority waits for data" : "there is no leader";
+  if (has_leader && !survey.AwaitsData() && survey.ReplacedBy().empty()) return std::nullopt;
   return survey;
 }
 
 }  // namespace
 
-bool Survey::HasOwnCa() const {
-  return std::ranges::any_of(members, [](const SurveyedMember& each) {
-    return each.metrics.ValueOr("keel_own_ca", 0) != 0;
-  });
+// A member that is cut off may believe a removed host, so a leader knows better.
+std::string Survey::ReplacedBy() const {
+  if (const SurveyedMember* const leads = leader()) return SuccessorOf(*leads);
+  for (const SurveyedMember& each : members) {
+    if (std::string id = SuccessorOf(each); !id.empty()) return id;
+  }
+  return "";
+}
+
+bool Survey::HasMetric(std::string_view name) const {
+  return std::ranges::any_of(
+      members, [name](const SurveyedMember& each) { return each.metrics.ValueOr(name, 0) != 0; });
 }
 
 std::string SurveyedMember::name() const {
@@ -232,19 +261,21 @@ size_t Survey::voters_up() const {
 bool Survey::HasQuorum() const { return read_ms.has_value() || voters_up() * 2 > voters(); }
 
 bool Survey::LacksData(const SurveyedMember& member) const {
-  const auto sends_snapshot = [id = Hex(member.member.id())](const SurveyedMember& each) {
-    return each.metrics.ByLabel("etcd_network_snapshot_send_inflights_total", "To")[id] != 0;
-  };
-  return member.metrics.ValueOr("keel_disk_full", 0) != 0 ||
-         member.metrics.ValueOr("keel_raft_state_lost", 0) != 0 ||
-         std::ranges::any_of(members, sends_snapshot);
+  if (member.metrics.ValueOr("keel_disk_full", 0) != 0) return true;
+  const SurveyedMember* const leads = leader();
+  if (leads == nullptr) return false;
+  // A member whose store is only being repaired has the log, and helps to commit.
+  const bool lacks_log = member.metrics.ValueOr("keel_raft_last_index", 0) <
+                         leads->metrics.ValueOr("keel_raft_base_index", 0);
+  auto sending = leads->metrics.ByLabel("etcd_network_snapshot_send_inflights_total", "To");
+  return lacks_log && (!member.metrics.empty() || sending[Hex(member.member.id())] != 0);
 }
 
 bool Survey::AwaitsData() const {
   const auto whole = std::ranges::count_if(members, [this](const SurveyedMember& each) {
     return !each.member.islearner() && IsUp(each) && !LacksData(each);
   });
-  return !read_ms.has_value() && HasQuorum() && 2 * static_cast<size_t>(whole) <= voters();
+  return 2 * voters_up() > voters() && 2 * static_cast<size_t>(whole) <= voters();
 }
 
 static Result<Survey> AskMembers(Calls& calls) {
@@ -253,7 +284,7 @@ static Result<Survey> AskMembers(Calls& calls) {
       std::min<uint64_t>(calls.options().command_timeout_us, calls.options().dial_timeout_us);
   const auto list = calls.Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());
   if (!list.ok()) {
-    if (auto leaderless = SurveyLeaderlessCluster(calls, timeout_us)) return *std::move(leaderless);
+    if (auto stopped = SurveyByMetrics(calls, timeout_us)) return *std::move(stopped);
     if (NeverSent(list.status())) return list.status();
   }
   // Without a login no member answers, which must not look like a cluster that is down.
@@ -275,6 +306,9 @@ static Result<Survey> AskMembers(Calls& calls) {
       return !each.answers || each.status.header().cluster_id() == members.header().cluster_id();
     });
     survey.foreign_endpoints = std::move(replies);
+  } else if (list.status().code() == Code::kPermissionDenied &&
+             std::ranges::none_of(replies, &SurveyedMember::answers)) {
+    return list.status();
   } else {
     survey.members = std::move(replies);
   }
@@ -292,6 +326,12 @@ Result<Survey> CollectSurvey(Calls& calls) {
   Result<Survey> survey = AskMembers(calls);
   // Calls that a signal has ended must not look like members that are down.
   if (interrupt::StopRequested()) return Cancelled("interrupted");
+  // The successor may have answered the read.
+  if (survey.ok() && !survey->ReplacedBy().empty()) {
+    survey->read_ms.reset();
+    survey->read_reason =
+        "this cluster is fenced, because " + survey->ReplacedBy() + " has replaced it";
+  }
   return survey;
 }
 

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "api/etcdserverpb/cluster.pb.h"
@@ -71,10 +72,14 @@ struct Survey {
   [[nodiscard]] bool HasQuorum() const;
   // Returns whether the member has no room for the leader's data, or waits for a snapshot.
   [[nodiscard]] bool LacksData(const SurveyedMember& member) const;
-  // Returns whether reads fail because the voters that are up are a majority only with such ones.
+  // Returns whether writes wait because the voters that are up are a majority only with such ones.
   [[nodiscard]] bool AwaitsData() const;
+  // Returns the id of the cluster that has replaced this one, or an empty text.
+  [[nodiscard]] std::string ReplacedBy() const;
+  // Returns whether any member reports a value other than 0.
+  [[nodiscard]] bool HasMetric(std::string_view name) const;
   // Hosts join such a cluster with `keelctl cluster join`.
-  [[nodiscard]] bool HasOwnCa() const;
+  [[nodiscard]] bool HasOwnCa() const { return HasMetric("keel_own_ca"); }
   // Returns the newest cluster version that a member reports; 0 if none does.
   [[nodiscard]] uint32_t ClusterVersion() const;
 };

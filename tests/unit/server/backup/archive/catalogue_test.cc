@@ -125,6 +125,36 @@ TEST_F(CatalogueTest, AClusterThatWentOnAfterARestoreWasOnlyCopied) {
   EXPECT_THAT(Choose(), HasSubstr("several clusters"));
 }
 
+TEST_F(CatalogueTest, ARejectedClusterAndItsDescendantsArePassedOverWhileTheOtherGoesOn) {
+  const auto mistaken = Restore(2);
+  FillArchive(mistaken.get());
+  archive_.catalogue.rejected = {2};
+  archive_.WriteManifest();
+  mistaken->WriteManifest();
+  EXPECT_EQ(Choose(), "77");
+  EXPECT_EQ(Choose({.cluster = "2"}), "2");
+  const auto descendant = Restore(3);
+  descendant->catalogue.ancestors = {{.cluster_id = 77}, {.cluster_id = 2}};
+  FillArchive(descendant.get());
+  EXPECT_EQ(Choose(), "3") << "it has replaced the last manifest of the rejecting cluster";
+  archive_.WriteManifest();
+  EXPECT_EQ(Choose(), "77");
+  FillArchive(Restore(4).get());
+  mistaken->WriteManifest();
+  EXPECT_EQ(Choose(), "4");
+}
+
+TEST_F(CatalogueTest, ARejectedClusterThatTakesWritesLongAfterTheEndOfTheOtherIsNotPassedOver) {
+  const auto mistaken = Restore(2);
+  FillArchive(mistaken.get());
+  archive_.catalogue.rejected = {2};
+  archive_.WriteManifest();
+  mistaken->Put("k", "an hour later", 3'600'000);
+  mistaken->Seal();
+  mistaken->WriteManifest();
+  EXPECT_THAT(Choose(), HasSubstr("several clusters"));
+}
+
 TEST_F(CatalogueTest, AManifestOfAQuietClusterMakesACopyAFork) {
   const std::string copy = StartCopy();
   archive_.WriteManifest();

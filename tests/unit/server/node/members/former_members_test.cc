@@ -36,6 +36,15 @@ class OldMembers : public testing::TestWithParam<uint64_t> {
     return cluster_.world().RunUntil([this] { return AllOldOnesHave(kv::Fence::kReadsAndWrites); },
                                      30'000'000);
   }
+  [[nodiscard]] bool Undo() {
+    for (int attempt = 0; attempt < 30 && !AllOldOnesHave(kv::Fence::kNone); ++attempt) {
+      cluster_.at(1).node().Propose(
+          {.command = Payload::Of(kv::EncodeCommand({.operation = kv::FenceOp()})),
+           .done = [](const node::ProposalOutcome&) {}});
+      cluster_.world().RunFor(1'000'000);
+    }
+    return AllOldOnesHave(kv::Fence::kNone);
+  }
 
   SimCluster cluster_{{.seed = GetParam(),
                        .members = 3 + GetParam() % 2 * 2,
@@ -62,6 +71,21 @@ TEST_P(OldMembers, AreFencedDespiteCrashesAndStaySoWithoutTheNewCluster) {
   for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).Kill();
   ASSERT_NO_FATAL_FAILURE(StartOldMembers());
   EXPECT_TRUE(GetFenced());
+}
+
+TEST_P(OldMembers, StayUnfencedAfterAnUndoWhoeverRestarts) {
+  ASSERT_TRUE(survivor().Start().ok());
+  ASSERT_NO_FATAL_FAILURE(StartOldMembers());
+  ASSERT_TRUE(GetFenced());
+  ASSERT_TRUE(Undo());
+  for (int crash = 0; crash < 6; ++crash) {
+    SimMember& member = cluster_.at(cluster_.world().prng().Below(cluster_.size()));
+    member.Kill();
+    ASSERT_TRUE(member.Start().ok());
+    RunAWhile();
+  }
+  cluster_.world().RunFor(5'000'000);
+  EXPECT_TRUE(AllOldOnesHave(kv::Fence::kNone));
 }
 
 TEST_P(OldMembers, AreFencedIfOnlyOneOfThemReachesTheNewCluster) {

@@ -99,6 +99,15 @@ TEST(SourceChoice, ASuccessorWinsUnlessItsPredecessorHasGoneOn) {
   EXPECT_EQ(ChoiceAmong(sources, {.cluster_id = 1}), "backup");
 }
 
+TEST(SourceChoice, ARejectedSuccessorDoesNotWinOverTheDiskThatRejectsIt) {
+  std::vector sources = {OwnDisk(EndAt(1, 3)), ArchiveTo(EndAt(9, 900))};
+  sources[0].cluster_id = 2;
+  sources[1].replaces = {2};
+  EXPECT_EQ(ChoiceAmong(sources), "backup");
+  sources[0].catalogue.rejected = {1};
+  EXPECT_THAT(ChoiceAmong(sources), HasSubstr("--cluster-id"));
+}
+
 TEST(SourceChoice, AnOlderSnapshotIsRestoredOnlyOnRequest) {
   const std::vector sources = {OwnDisk(EndAt(3, 60)),
                                MakeSource(RestoreKind::kSnapshot, 0, EndAt(3, 50))};

@@ -141,7 +141,7 @@ TEST(Diagnosis, BlamesTheMissingDataAndNotTheNetworkWhileTheMajorityWaitsForASna
   survey.members[1].answers = false;
   survey.members[2] = Member(3, "keel_disk_full 1\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("majority-lacks-data", "member-down", "disk-full"));
-  survey.members[0] = Member(1, "etcd_network_snapshot_send_inflights_total{To=\"3\"} 1\n");
+  survey.members[0] = Member(1, "keel_raft_base_index 9000\n");
   survey.members[2] = Member(3);
   survey.members[2].status.set_raftappliedindex(1);
   EXPECT_THAT(NamesOf(survey), ElementsAre("majority-lacks-data", "member-down"));

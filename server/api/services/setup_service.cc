@@ -130,7 +130,8 @@ void GetCa(const PartsPtr& parts, const api::GetCaRequest& /*message*/, const Ca
   const api::Ca ca = CurrentCa(parts);
   response.set_ca(ca.certificate());
   const api::SealedCa sealed = StoredSealedCa(parts);
-  if (!caller.origin.user.empty()) {
+  // A standby may have no logins yet.
+  if (!caller.origin.user.empty() || !caller.issuer.IsNone()) {
     const ViewPtr view = parts->context->view();
     response.set_sealed_ca(sealed.SerializeAsString());
     response.set_has_plain_archive(

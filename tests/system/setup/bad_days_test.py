@@ -74,7 +74,7 @@ def test_a_second_recovery_also_ends_the_first_cluster(site):
     assert at(a, "get", "k") == "k\n2\n"
 
 
-@pytest.mark.parametrize("words, has_proof", [(["--replace"], True), ([], False), (["--replace", "stranger"], False)])
+@pytest.mark.parametrize("words, has_proof", [(["--replace"], True), (["--drill"], False), (["--replace", "stranger"], False)])
 def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(site, words, has_proof):
     a, b, c = site.start("abc")
     archive, backup = site.folder / "archive", site.folder / "backup.keel"
@@ -83,12 +83,13 @@ def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(sit
     a.ctl("put", "k", "old")
     at(a, "get", "k")
     at(a, "snapshot", "save", backup)
-    site["e"].restore(backup, "--replace", fails="still runs")
+    site["e"].restore(backup, "--replace", fails="can commit")
     for host in (a, b, c):
         host.kill()
     shutil.rmtree(a.folder if "stranger" in words else a.folder / "data")
-    said = a.restore(backup, *words[:1])
-    assert (str(archive) in at(a, "settings", "list")) == bool(words) == ("this is a drill" not in said)
+    is_drill = words[0] == "--drill"
+    said = a.restore(backup, words[0], *([] if is_drill else ["--force"]))
+    assert (str(archive) not in at(a, "settings", "list")) == is_drill == ("This is a drill" in said)
     for host in (b, c):
         host.start()
     if has_proof:

@@ -185,6 +185,12 @@ Status Host::ReadFlags() {
 
 bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
 
+RestoreNote Host::ReadRestoreNote() const {
+  RestoreNote note = RestoreNote::Read(directory_);
+  note.is_drill = note.is_drill && !restore::HasArchive(data_dir());
+  return note;
+}
+
 Result<std::string> Host::LoadEncryptionKey() const {
   PosixFileSystem files;
   return encryption::LoadKey(

@@ -132,8 +132,14 @@ Result<bool> BackupSource::HasGrown() const {
 Result<std::string> BackupSource::Plan() {
   KEEL_ASSIGN_OR_RETURN(const std::string text, is_archive() ? PlanArchive() : PlanSnapshot());
   for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
+  if (!context_.flags().IsSet("recovery-key")) return text;
+  if (is_archive() ? archive_->catalogue().key.IsNone() : !summary_.is_encrypted) {
+    context_.terminal().Note("warning: " + address_ +
+                             " is not encrypted, so the recovery key cannot prove that your "
+                             "cluster has written it");
+  }
   // A drill uses the key only to decrypt.
-  if (!context_.flags().IsSet("recovery-key") || context_.flags().Switch("drill")) return text;
+  if (context_.flags().Switch("drill")) return text;
   KEEL_ASSIGN_OR_RETURN(const std::string key,
                         ReadRecoveryKey(context_.flags().Text("recovery-key")));
   KEEL_RETURN_IF_ERROR(CheckRecoveryKey(key));

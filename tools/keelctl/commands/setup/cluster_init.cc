@@ -36,6 +36,11 @@ class ClusterInit {
 
   Status Finish() {
     KEEL_RETURN_IF_ERROR(EnableLogins());
+    // A second recovery key could be mistaken for that of the real cluster, and be kept instead.
+    if (host_->ReadRestoreNote().is_drill && !recovery_.has_value()) {
+      PrintAdvice(context_, host_->DescribeUse() + "\n");
+      return Invite();
+    }
     // A read replica follows a replaced CA in this way.
     KEEL_RETURN_IF_ERROR(host_->keys().IsReplica() ? host_->RenewCertificate() : SaveSealedCa());
     PrintAdvice(context_, host_->DescribeUse() + "\n");

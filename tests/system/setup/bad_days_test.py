@@ -83,7 +83,7 @@ def test_only_a_restore_that_replaces_under_the_same_ca_ends_the_old_cluster(sit
     a.ctl("put", "k", "old")
     at(a, "get", "k")
     at(a, "snapshot", "save", backup)
-    site["e"].restore(backup, "--replace", fails="can commit")
+    site["e"].restore(backup, "--replace", fails="takes writes")
     for host in (a, b, c):
         host.kill()
     shutil.rmtree(a.folder if "stranger" in words else a.folder / "data")

@@ -209,7 +209,7 @@ enum class Setting : uint8_t {
   kReadOnly = 13,
   // Only members set the next two.
   kArchiveEncrypted = 14,  // not empty: a member without a key must not write the archive
-  kArchiveProbe = 15,      // "ID ADDRESS": see server/backup/rehearsal/archive_probe.h
+  kArchiveProbe = 15,      // see server/backup/rehearsal/archive_probe.h
   kMaxKeptHistoryBytes = 16,
   kMaxSessionBytes = 17,
   kMaxLeases = 18,

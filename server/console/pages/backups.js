@@ -43,7 +43,9 @@ function restoreCard({ directory }) {
   const shown = h('div', flags());
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => fill(shown, flags(new Date(moment.value).toJSON())) });
   return card(t('Restore a moment'), null, h('div.body',
-    h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
+    h('p', cluster.has_own_ca
+      ? t('Stop all members, run this command on one host, and let the others join. For a few keys, use their history instead.')
+      : t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
     !cluster.has_own_ca && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
     h('p', t('You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.')),
     field(t('Moment, in your time zone'), moment), shown));

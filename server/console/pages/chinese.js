@@ -360,6 +360,8 @@ export const CHINESE = {
   'Start {name}': '启动 {name}',
   'Started by': '发布人',
   'State': '状态',
+  'Stop all members, run this command on one host, and let the others join. For a few keys, use their history instead.':
+    '停止所有成员，在一台主机上运行这条命令，再让其他主机加入。如果只涉及少数键，请改用它们的历史记录。',
   'Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.':
     '请停止所有成员，移走它们的数据目录，再加上这些参数启动。如果只想找回部分键，请在其历史中撤销。',
   'Stored data': '存储的数据',

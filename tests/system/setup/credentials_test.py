@@ -125,7 +125,7 @@ def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
     b.join(a.invite(), "--read-replica", "--", "--encryption-key-file=", fails="--encryption-key-file=FILE")
     b.join(a.invite(), *flags)
     a.ctl("snapshot", "save", backup, f"--key-file={key}")
-    restore = backup, f"--key-file={key}"
+    restore = backup, "--drill", f"--key-file={key}"
     site["c"].restore(*restore, fails="--drop-encryption")
     site["c"].restore(*restore, *flags)
     site["d"].join(site["c"].invite(), "--read-replica", fails="--drop-encryption")
@@ -137,7 +137,7 @@ def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld)
     with Cluster(keeld, nodes=1, extra=[STEADY_LEADER]) as source:
         wait_for("a put", lambda: source.members[0].put("shop/k", "v"))
         assert source.etcdctl("snapshot", "save", f"{site.folder}/etcd.db").returncode == 0
-        site["a"].restore(site.folder / "etcd.db")
+        site["a"].restore(site.folder / "etcd.db", "--replace")
         assert site["a"].ctl("get", "shop/k") == "shop/k\nv\n"
         b, = site.start("b")
         b.ctl("migrate", f"--from={source.members[0].client_url}", "--switch", f"--work-dir={site.folder}/work")
@@ -179,31 +179,43 @@ def test_only_the_recovery_key_brings_the_ca_back(site):
     stored = b"".join(path.read_bytes() for path in (a.folder / "data/wal").iterdir())
     assert b"shop/k" in stored and b"PRIVATE KEY" not in stored and invitation[-1][-32:].encode() not in stored
     drill, new = site["drill"], site["new"]
-    a.restore(backup, fails="never overwrites data")
+    a.restore(backup, "--drill", fails="a drill never touches")
 
-    assert "The CA differs" in drill.restore(backup)
+    assert "The CA differs" in drill.restore(backup, "--drill")
     keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", "--command-timeout=5s", fails="Error", **app)
     assert keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", f"--cacert={drill.folder}/ca.pem", **app) == "shop/k\nv\n"
+    assert "recovery key" not in drill.init() and not list(drill.folder.glob("recovery.key*"))
 
-    drill.restore(backup, f"--recovery-key={key}", fails="never overwrites data")
-    new.restore(backup, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
-    keelctl("restore", backup, "--dry-run", f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
-    keelctl("restore", backup, "--dry-run", f"--recovery-key={key}")
-    new.restore(backup, f"--recovery-key={key}", fails="still runs")
+    other_key, right = site.folder / "other.key", ("--replace", f"--recovery-key={key}")
+    drill.ctl("cluster", "new-recovery-key", other_key)
+    new.restore(backup, *right, fails="takes writes")
     a.kill()
-    assert "its clients trust it" in new.restore(backup, f"--recovery-key={key}")
+    new.restore(backup, "--replace", f"--recovery-key={other_key}", fails="not the recovery key")
+    keelctl("restore", backup, "--dry-run", f"--recovery-key={other_key}", fails="not the recovery key")
+    keelctl("restore", backup, "--dry-run", f"--recovery-key={key}")
+    assert "its clients trust it" in new.restore(backup, *right)
     keelctl("put", "shop/later", "v", f"--endpoints={new.endpoint}", **app)
-    new.restore(backup, f"--recovery-key={key}")
+    new.restore(backup, *right, fails="takes writes")
     assert new.ctl("get", "shop/", "--prefix") == "shop/k\nv\nshop/later\nv\n"
     site["b"].join([new.endpoint, *invitation[1:]], fails="is wrong or was revoked")
-    a.join(new.invite(), fails="from before a restore")
-    shutil.rmtree(a.folder / "data")
     a.join(new.invite())
     assert keelctl("get", "shop/k", **app) == "shop/k\nv\n"
-    for host, refusal in ((a, "still runs"), (new, "has restored a backup before")):
+    for host in (a, new):
         host.kill()
         shutil.rmtree(host.folder / "data")
-        host.restore(backup, fails=refusal)
+    new.restore(backup, "--replace", fails="has replaced that cluster before")
+
+
+def test_a_drill_that_has_got_an_archive_is_no_longer_replaced_by_the_next_drill(site):
+    a, = site.start("a")
+    backup, archive, drill = site.folder / "backup.keel", site.folder / "archive", site["drill"]
+    a.ctl("snapshot", "save", backup, "--plain")
+    for _ in range(2):
+        drill.restore(backup, "--drill")
+    archive.mkdir()
+    drill.ctl("settings", "set", "archive", archive, "--plain")
+    wait_for("the archive has a base", lambda: list(archive.rglob("base-*")), 120)
+    drill.restore(backup, "--drill", fails="a drill never touches")
 
 
 def test_a_second_restore_of_a_backup_repeats_no_revision(site):
@@ -217,7 +229,7 @@ def test_a_second_restore_of_a_backup_repeats_no_revision(site):
         revisions += [put(a), put(a)]
         a.kill()
         a = site[name]
-        a.restore(backup)
+        a.restore(backup, "--replace")
     revisions.append(put(a))
     assert revisions == sorted(set(revisions))
 
@@ -253,4 +265,4 @@ def test_a_new_ca_ends_the_certificates_of_the_old_one(site):
     a.kill()
     shutil.rmtree(a.folder / "data")
     old_key, = a.folder.glob("recovery.key*")
-    a.restore(backup, f"--recovery-key={old_key}", fails="another CA than the backup")
+    a.restore(backup, "--replace", f"--recovery-key={old_key}", fails="another CA than the backup")

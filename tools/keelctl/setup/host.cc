@@ -73,8 +73,8 @@ Status CheckNotFenced(const CallsOptions& member) {
   return FailedPrecondition(
       "the member runs, but its cluster is fenced, because " +
       (successor.empty() ? "another one" : "the cluster " + successor) +
-      " has taken over. To join that cluster, stop keeld and move its data away first. If the "
-      "takeover was a mistake, stop that cluster, and run `keelctl switchover undo`");
+      " has taken over: run `keelctl cluster join` with a token of that cluster. If the takeover "
+      "was a mistake, stop that cluster, and run `keelctl switchover undo`");
 }
 
 }  // namespace

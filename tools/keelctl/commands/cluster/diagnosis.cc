@@ -376,7 +376,8 @@ void CheckIdentity(const Case& c) {
             .what = "the endpoints or the members report different cluster ids",
             .meaning = "these are two clusters: a client may read from one and write to the other",
             .advice =
-                "after a restore, stop the old members and move their data away; otherwise check "
+                "after a restore, stop the old members or let them join the new cluster; otherwise "
+                "check "
                 "--endpoints, and --initial-cluster-token and the client URLs of the members"});
   }
   if (versions.size() > 1) {

@@ -12,8 +12,8 @@ Finding DiagnoseReplaced(const Survey& survey) {
           .what = "the cluster " + Printable(survey.ReplacedBy()) + " has replaced this one",
           .meaning = "this old cluster is fenced: it keeps its data, but serves no clients",
           .advice =
-              "use the new cluster. On each old host, stop keeld, move its data directory "
-              "away, and let the host join. If the replacement was a mistake, stop the new "
+              "use the new cluster, and let each old host join it. If the replacement was a "
+              "mistake, stop the new "
               "cluster instead, start a majority of this one, and run `keelctl switchover undo`"};
 }
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import STEADY_LEADER, Cluster
-from tests.system.backup.calls import KEELCTL, UNUSED_MEMBER, keelctl, succeeds, wait_until_archived
+from tests.system.backup.calls import KEELCTL, keelctl, succeeds, wait_until_archived
 
 CARD = "4929173650284817"
 REFUSAL = "would store its data in plain text"
@@ -62,7 +62,7 @@ def test_a_restore_needs_some_key_or_the_flag_that_drops_the_encryption(cluster,
     commands = ("restore", str(archive), "--drill"), ("restore", str(snapshot), "--drill"), ("snapshot", "restore", str(snapshot))
     for number, command in enumerate(commands):
         folder = cluster.directory / f"restored{number}"
-        restore = *command, *UNUSED_MEMBER, f"--data-dir={folder}"
+        restore = *command, "--name=a", "--initial-cluster=a=http://127.0.0.1:1", f"--data-dir={folder}"
         assert REFUSAL in keelctl(*restore, "--encryption-key-file=").stderr
         assert not folder.exists()
         succeeds(*restore, new_key(cluster, "2"))

@@ -51,8 +51,8 @@ Status RefuseToChoose(const std::vector<Head>& heads, const ObjectStore& place) 
       place.address() +
       (is_fork ? " has a fork, because a copy of the cluster's disks has run: give keelctl the "
                  "--timeline that you want, or remove the other with `keelctl archive drop-fork`."
-               : " has archives of several clusters: add /ID to the address, or give keelctl a "
-                 "--cluster-id.") +
+               : " has archives of several clusters: give keelctl a --cluster-id, or add /ID to "
+                 "keeld's --restore-from.") +
       " The one that was seen last comes last:";
   for (const Head& head : heads) message += "\n  " + DescribeHead(head);
   return InvalidArgument(std::move(message));

@@ -78,11 +78,6 @@ bool HoldsMember(const std::string& directory) {
          std::filesystem::is_regular_file(directory + "/member", ignored);
 }
 
-bool HasArchive(const std::string& directory) {
-  const auto record = node::DecodeMemberRecord(ReadFile(directory + "/member").value_or(""));
-  return record.has_value() && !record->archive.empty();
-}
-
 std::string NameOfNow(const Clock& clock) {
   std::string time = FormatTimestamp(clock.WallMs());
   std::erase_if(time, [](char letter) { return letter == ':' || letter == '-'; });

@@ -19,9 +19,6 @@ namespace keel::restore {
 // Returns whether the directory has the files of a member, even if some are lost.
 [[nodiscard]] bool HoldsMember(const std::string& directory);
 
-// Returns whether the cluster of that member has an archive. The member may run.
-[[nodiscard]] bool HasArchive(const std::string& directory);
-
 // Returns the present time for the name of a folder.
 [[nodiscard]] std::string NameOfNow(const Clock& clock);
 

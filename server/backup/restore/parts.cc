@@ -142,6 +142,13 @@ Status CorrectKeys(const RestoreOptions& options, std::unique_ptr<kv::Engine> en
     KEEL_RETURN_IF_ERROR(
         apply(kv::DeleteRangeOp{.keys = kv::PrefixRange(prefix)}, "a restore ends all releases"));
   }
+  if (const auto& archive = options.archive) {
+    constexpr auto kSet = kv::SettingAction::kSet;
+    const kv::SettingsOp op{
+        {{kv::Setting::kArchive, kSet, archive->address},
+         {kv::Setting::kArchiveEncrypted, kSet, archive->is_encrypted ? "yes" : ""}}};
+    KEEL_RETURN_IF_ERROR(apply(op, "a restore keeps the newest archive"));
+  }
   KEEL_ASSIGN_OR_RETURN(const std::vector<kv::PutOp> counters,
                         kv::PlanSkippedIds(*machine->view(), restored->skipped_ids));
   const Revision before = machine->store().state().revision;

@@ -31,6 +31,11 @@ namespace keel::restore {
 // A replacement or a promotion that may have lost writes skips so many numbers in each table.
 inline constexpr uint64_t kSkippedIdsDefault = 1'000'000;
 
+struct ArchiveSetting {
+  std::string address;
+  bool is_encrypted = false;
+};
+
 struct RestoreOptions {
   FileSystem* files = nullptr;
   const Clock* clock = nullptr;
@@ -57,6 +62,7 @@ struct RestoreOptions {
   bool drops_encryption = false;
   // True: the new cluster keeps the archive, and old members that reach it stop serving.
   bool replaces = false;
+  std::optional<ArchiveSetting> archive = {};  // if it has changed since the backup
   // True: the directory has had a member, whose host the operator has chosen, whatever its name.
   bool is_survivor = false;
   std::set<uint64_t> also_replaced = {};  // clusters that the backup may not know

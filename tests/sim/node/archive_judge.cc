@@ -88,8 +88,9 @@ Index ArchiveJudge::Judge(const simfs::Loss& loss, uint64_t restores) {
 }
 
 std::string ArchiveJudge::Survey(CrashedArchive* crashed_archive) {
-  auto opened =
-      backup::OpenArchive(&crashed_archive->store, {.key = options_.shared_archive->profile().key});
+  auto opened = backup::OpenArchive(
+      &crashed_archive->store,
+      {.keys = backup::Keys::OfKeyFile(options_.shared_archive->profile().key)});
   if (!opened.ok())
     return opened.status().code() == Code::kNotFound ? "" : opened.status().ToString();
   const backup::Archive& archive = crashed_archive->archive = *std::move(opened);
@@ -137,7 +138,7 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
   const kv::ArchiveRecord& record = shared_archive.record();
   const backup::Archive recorded{
       .folder = backup::FolderOfCluster(crashed_archive->store, SharedArchive::kCluster),
-      .key = shared_archive.profile().key,
+      .keys = backup::Keys::OfKeyFile(shared_archive.profile().key),
       .manifest = {.catalogue = backup::DecodeCatalogue(record).value()}};
   const backup::Catalogue& catalogue = recorded.catalogue();
   const auto verified = backup::VerifyArchive(recorded);

@@ -73,7 +73,7 @@ server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) {
           .member = member,
           .seed = prng_.Next(),
           .address = std::string(kMount),
-          .key = profile.key,
+          .keys = backup::Keys::OfKeyFile(profile.key),
           .interval_ms = profile.interval_ms,
           .upload_bytes_max = profile.segment_bytes_max,
           .segment_bytes = profile.segment_bytes_max,

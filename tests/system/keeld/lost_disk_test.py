@@ -60,7 +60,7 @@ def refused_start(member, *flags):
     before = len(member.log())
     member.start(*flags)
     assert wait_for_end(member.process, 60) == 1, "the exit code"
-    return re.findall(r"`(keelctl [^`]+)`", member.log()[before:])
+    return re.findall(r"`(keelctl member [^`]+)`", member.log()[before:])
 
 
 def start_as_printed(cluster, member, said):

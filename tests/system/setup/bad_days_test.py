@@ -120,7 +120,7 @@ def test_a_restore_on_a_new_host_ends_the_old_cluster_with_the_recovery_key(site
 
 def test_a_removed_host_cannot_end_the_cluster_with_the_key_of_the_ca(site):
     a, b, c, thief = site.start("abcd")
-    a.ctl("snapshot", "save", site.folder / "backup.keel")
+    a.ctl("snapshot", "save", site.folder / "backup.keel", "--plain")
     a.ctl("member", "remove", "d")
     for host in (b, c):
         at(host, "get", "k")

@@ -204,3 +204,73 @@ def test_of_two_hosts_that_restore_at_once_one_gives_way(site):
     assert not b.is_running()
     b.join(a.invite())
     assert a.names() == ["a", "b"]
+
+
+def test_a_running_survivor_with_flags_of_its_own_is_restored(site):
+    key = site.folder / "data.key"
+    key.write_text("1" * 64)
+    flags = "--", f"--encryption-key-file={key}"
+    a, b = *site.start("a", *flags), site["b"]
+    b.join(a.invite(), *flags)
+    a.ctl("put", "k", "v")
+    b.kill()
+    a.restore("--replace")
+    assert value_of(a, "k") == "v"
+
+
+def test_an_interrupted_restore_is_forgotten_once_the_cluster_has_grown(site):
+    a, b = *site.start("a"), site["b"]
+    a.kill()
+    a.restore("--replace", "--timeout=1us", fails="keeps trying")
+    wait_for("it serves", lambda: "event=ready" in a.log().rpartition("event=starting")[2], 120)
+    b.join(a.invite())
+    a.ctl("put", "k", "later")
+    wait_for("it has noted the new member", lambda: b.endpoint in (a.folder / "data/endpoints").read_text(), 120)
+    b.kill()
+    assert "Restored" in a.restore("--replace") and value_of(a, "k") == "later"
+
+
+def test_a_drill_is_not_taken_for_the_cluster(site):
+    a, drill = *site.start("a"), site["drill"]
+    a.ctl("snapshot", "save", site.folder / "saved", "--plain")
+    drill.restore(site.folder / "saved", "--drill")
+    own_id = json.loads(drill.ctl("put", "k", "drill", "-w=json"))["header"]["cluster_id"]
+    drill.restore("--replace", fails="has only a drill")
+    drill.kill()
+    drill.restore("--replace", "--force", fails="has only a drill")
+    drill.restore("--replace", f"--cluster-id={own_id:x}")
+    assert value_of(drill, "k") == "drill"
+
+
+@pytest.mark.parametrize("had_plain_archive", [False, True])
+def test_an_old_snapshot_does_not_take_back_the_archive_or_its_encryption(site, had_plain_archive):
+    a, = site.start("a")
+    if had_plain_archive:
+        (site.folder / "plain").mkdir()
+        a.ctl("settings", "set", "archive", site.folder / "plain", "--plain")
+    revision = revision_of_put(a, "k", "saved")
+    a.ctl("snapshot", "save", site.folder / "saved")
+    archive = site.start_archive(a)
+    a.kill()
+    assert f"archives to {archive}" in a.restore(site.folder / "saved", "--replace", f"--to={revision}")
+    site.wait_until_archived(a, revision_of_put(a, "k", "later"))
+    keelctl("restore", archive, "--drill", "--dry-run", fails="encrypted")
+
+
+@pytest.mark.parametrize("second", ["sibling", "child"])
+def test_a_second_replacement_with_the_recovery_key_ends_both_earlier_clusters(site, second):
+    """The host `stale` stays in the cluster that the last one must end."""
+    stale, a = site.start("sa")
+    key, first = f"--recovery-key={site.recovery_key(stale)}", site.folder / "first"
+    revision = revision_of_put(a, "k", "v")
+    a.ctl("snapshot", "save", first)
+    for host in (a, stale):
+        host.kill()
+    a.restore("--replace", "--force", key)
+    if second == "sibling":
+        stale.join(a.invite())
+        stale.kill()
+    a.kill()
+    a.restore(*([first, f"--to={revision}"] if second == "sibling" else []), "--replace", "--force", key)
+    last_id = json.loads(a.ctl("get", "k", "-w=json"))["header"]["cluster_id"]
+    stale.init(fails=f"the cluster {last_id:x} has taken over")

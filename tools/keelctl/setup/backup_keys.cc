@@ -74,8 +74,9 @@ Result<backup::Keys> KeysOf(const CommandContext& context) {
 }
 
 // The new key also locks out the old hosts, and the new seal has a new signer.
-Result<restore::MemberKeys> MakeSuccessorKeys(const api::Ca& ca, const std::string& recovery_key) {
-  KEEL_ASSIGN_OR_RETURN(api::SealedCa sealed, SealCa(ca, recovery_key));
+Result<restore::MemberKeys> MakeSuccessorKeys(const api::Ca& ca, const std::string& recovery_key,
+                                              const net::tls::KeyPair& sponsor) {
+  KEEL_ASSIGN_OR_RETURN(api::SealedCa sealed, SealCa(ca, recovery_key, &sponsor));
   KEEL_ASSIGN_OR_RETURN(const backup::Key key, backup::DeriveNewKey(recovery_key));
   api::SealedCa::KeyName* const name = sealed.add_backup_keys();
   name->set_id(key.id);

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "api/keel/setup.pb.h"
+#include "net/tls/issue.h"
 #include "server/backup/restore/member_keys.h"
 #include "tools/keelctl/cli/command.h"
 
@@ -23,9 +24,11 @@ namespace keel::ctl {
 // in this order. The command must have both flags. An empty --key-file stands for no key.
 [[nodiscard]] Result<backup::Keys> KeysOf(const CommandContext& context);
 
-// Returns the keys of a cluster that replaces another one with this CA.
+// Returns the keys of a cluster that replaces another one with this CA. `sponsor` vouches for its
+// first member, and also for its signer, so that the next replacement ends the same old clusters.
 [[nodiscard]] Result<restore::MemberKeys> MakeSuccessorKeys(const api::Ca& ca,
-                                                            const std::string& recovery_key);
+                                                            const std::string& recovery_key,
+                                                            const net::tls::KeyPair& sponsor);
 // The same without the recovery key, for a host that has the CA. `restored` is the backup's sealed
 // CA.
 [[nodiscard]] restore::MemberKeys InheritKeys(restore::MemberKeys host,

@@ -51,10 +51,16 @@ Result<net::tls::KeyPair> MakeOperatorCertificate(const api::Ca& ca,
                                     &signer);
 }
 
-Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key) {
+Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key,
+                             const net::tls::KeyPair* sponsor) {
   api::SealedCa::Contents contents;
   *contents.mutable_ca() = ca;
-  KEEL_ASSIGN_OR_RETURN(*contents.mutable_signer(), MakeCa());
+  api::Ca& signer = *contents.mutable_signer();
+  KEEL_ASSIGN_OR_RETURN(signer, MakeCa());
+  if (sponsor != nullptr) {
+    KEEL_ASSIGN_OR_RETURN(*signer.mutable_certificate(),
+                          net::tls::Vouch(*sponsor, "signer", signer.key()));
+  }
   api::SealedCa sealed;
   sealed.set_fingerprint(Sha256Of(ca.SerializeAsString()));
   sealed.set_signer_hash(HashOfSigner(contents));

@@ -18,7 +18,9 @@ namespace keel::ctl {
 [[nodiscard]] Result<net::tls::KeyPair> MakeOperatorCertificate(const api::Ca& ca,
                                                                 const std::string& member_key);
 
-[[nodiscard]] Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key);
+// The seal gets a new signer. Whoever trusts `sponsor`, if there is one, trusts that signer too.
+[[nodiscard]] Result<api::SealedCa> SealCa(const api::Ca& ca, const std::string& recovery_key,
+                                           const net::tls::KeyPair* sponsor = nullptr);
 // `stored` is a SealedCa, or empty.
 [[nodiscard]] Result<api::SealedCa::Contents> UnsealCa(const std::string& stored,
                                                        const std::string& recovery_key);

@@ -185,12 +185,6 @@ Status Host::ReadFlags() {
 
 bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
 
-RestoreNote Host::ReadRestoreNote() const {
-  RestoreNote note = RestoreNote::Read(directory_);
-  note.is_drill = note.is_drill && !restore::HasArchive(data_dir());
-  return note;
-}
-
 Result<std::string> Host::LoadEncryptionKey() const {
   PosixFileSystem files;
   return encryption::LoadKey(
@@ -262,9 +256,10 @@ Status Host::ReadCommandLine(const net::Address* cluster) {
 
 Status Host::ChooseNewMember() {
   KEEL_RETURN_IF_ERROR(ReadCommandLine(nullptr));
-  KEEL_RETURN_IF_ERROR(CheckOperatorsFlags());
+  // Both checks need the member's ports.
   if (is_set_up()) KEEL_RETURN_IF_ERROR(service_->Stop());
-  return member_.CheckPorts();
+  KEEL_RETURN_IF_ERROR(member_.CheckPorts());
+  return CheckOperatorsFlags();
 }
 
 Result<std::string> Host::SetDataAside() {

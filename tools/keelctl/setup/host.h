@@ -64,8 +64,9 @@ class Host {
   [[nodiscard]] const LocalMember& member() const { return member_; }
   [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
   [[nodiscard]] bool HasData() const;
-  // A drill that has got an archive is in real use, and no longer counts as a drill.
-  [[nodiscard]] RestoreNote ReadRestoreNote() const;
+  [[nodiscard]] RestoreNote ReadRestoreNote() const {
+    return RestoreNote::Read(directory_, data_dir_);
+  }
   Status WriteRestoreNote(const RestoreNote& note) const { return note.Write(directory_); }
   // Returns keeld's key for encryption at rest, or an empty text.
   [[nodiscard]] Result<std::string> LoadEncryptionKey() const;

@@ -17,7 +17,9 @@ struct RestoreNote {
   std::string unfinished = {};  // the arguments of the restore, until it has finished
   std::vector<std::string> former_urls = {};  // of the old members
 
-  [[nodiscard]] static RestoreNote Read(const std::string& directory);
+  // The note can be outdated: a drill that has got an archive is in real use, and a restore whose
+  // cluster has grown is finished.
+  [[nodiscard]] static RestoreNote Read(const std::string& directory, const std::string& data_dir);
   // A note without a state deletes the file.
   Status Write(const std::string& directory) const;
 };

@@ -85,7 +85,9 @@ Status CheckTarget(const api::StandbyResponse& target, uint64_t source_id) {
   }
   if (target.is_standby() && target.source_id() != source_id) {
     return FailedPrecondition("the target is a standby of the cluster " + Hex(target.source_id()) +
-                              ", and the source is " + Hex(source_id) + ": check the addresses");
+                              ", and the source is " + Hex(source_id) +
+                              ": check the addresses. If the source was restored, make a new "
+                              "standby, because this one would repeat its order numbers");
   }
   if (target.is_standby() || target.is_new()) return {};
   const std::string next_step =

@@ -161,9 +161,22 @@ void Evidence::AskMembers() {
   }
 }
 
+// A drill has old data, and does not know the archive that has newer data.
+Status Evidence::CheckHasMoreThanDrill() const {
+  if (!site_.is_drill || context_.arguments().before_dashes > 0 || !disk_.has_value() ||
+      wishes_.cluster_id == disk_->cluster_id) {
+    return {};
+  }
+  return FailedPrecondition(
+      "this host has only a drill: give the address of the archive, and --recovery-key. To restore "
+      "the drill's own cluster, add --cluster-id=" +
+      HexNumber(disk_->cluster_id));
+}
+
 Status Evidence::CheckMayStop() {
   if (site_.is_drill && context_.arguments().before_dashes > 0) return {};
   ReadDisk();
+  KEEL_RETURN_IF_ERROR(CheckHasMoreThanDrill());
   if (!disk_.has_value() || !disk_->is_running) return {};
   AskMembers();
   return CheckIsDown();
@@ -171,6 +184,7 @@ Status Evidence::CheckMayStop() {
 
 Status Evidence::Collect() {
   ReadDisk();
+  KEEL_RETURN_IF_ERROR(CheckHasMoreThanDrill());
   KEEL_RETURN_IF_ERROR(OpenBackups());
   if (!disk_.has_value() && backups_.empty()) KEEL_RETURN_IF_ERROR(probe_.CheckSettings());
   AskMembers();
@@ -211,6 +225,15 @@ void Evidence::AddPredecessors(restore::RestoreOptions* options) const {
   // The other hosts of the cluster that is set aside here can then join without further steps.
   options->also_replaced = {drill_id_, disk_.has_value() ? disk_->cluster_id : 0};
   options->also_replaced.erase(0);
+}
+
+std::optional<restore::ArchiveSetting> Evidence::FindCurrentArchive() const {
+  for (const auto& backup : backups_) {
+    if (!backup->is_archive() || backup->archive().has_left) continue;
+    const backup::Catalogue& catalogue = backup->archive().catalogue();
+    return restore::ArchiveSetting{catalogue.address, !catalogue.key.IsNone()};
+  }
+  return std::nullopt;
 }
 
 std::vector<ListedMember> Evidence::SilentVoters() const {
@@ -256,6 +279,8 @@ std::string Evidence::DrawTable() const {
   std::string text = table.rows.empty() ? "" : table.DrawPlain() + "\n";
   for (const std::string& why : unreadable_) text += "Not compared: " + why + ".\n";
   if (silent.empty() || wishes_.goes_back) return text;
+  if (backups_.empty() && unreadable_.empty())
+    text += "This host knows of no archive. If the cluster has got one since, give its address.\n";
   return text +
          "A member that does not answer may have newer writes. If one still has its disk, start "
          "it first.\n";
@@ -289,8 +314,10 @@ Status Evidence::CheckIsDown() const {
 Status Evidence::CheckIsComplete(const RestoreSource& chosen) const {
   if (wishes_.is_forced) return {};
   if (!unreadable_.empty()) {
-    return RefuseUnlessForced(unreadable_.front() +
-                              ". It may have newer writes, or show that the cluster still lives");
+    return FailedPrecondition(
+        unreadable_.front() +
+        ". It may have newer writes, or show that the cluster still lives, so "
+        "mend this first. If it is lost for good, --force gives up its writes");
   }
   std::vector<const backup::Archive*> archives;
   for (const auto& backup : backups_) {
@@ -326,7 +353,8 @@ Status Evidence::CheckArchivesAreStill() {
     return FailedPrecondition(
         "the archive " + backup->address() +
         " is growing, so a majority still takes writes, and this host is only cut off from it. "
-        "Repair the network, or stop all members. If a thief runs that majority, add --force");
+        "Repair the network, or stop all members. If a thief runs that majority, add --force and "
+        "--recovery-key");
   }
   return {};
 }

@@ -50,6 +50,7 @@ class Evidence {
   [[nodiscard]] BackupSource* NamedBackup() const;
   // Adds what the new cluster must know of the others: their ids, revisions and archives.
   void AddPredecessors(restore::RestoreOptions* options) const;
+  [[nodiscard]] std::optional<restore::ArchiveSetting> FindCurrentArchive() const;
   // Returns the client URLs of all members that a source lists.
   [[nodiscard]] std::vector<std::string> ListedUrls() const;
   [[nodiscard]] std::string DrawTable() const;
@@ -64,6 +65,7 @@ class Evidence {
 
  private:
   void ReadDisk();
+  Status CheckHasMoreThanDrill() const;
   Status OpenBackups();
   Status OpenArchiveOnce(const std::string& address);
   void AskMembers();

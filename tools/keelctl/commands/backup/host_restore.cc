@@ -84,10 +84,7 @@ class HostRestore {
       KEEL_RETURN_IF_ERROR(host_->Stop());
       return alone;
     }
-    KEEL_RETURN_IF_ERROR(FinishRestoredCluster(context_, host_));
-    RestoreNote note = host_->ReadRestoreNote();
-    note.unfinished.clear();
-    return host_->WriteRestoreNote(note);
+    return FinishRestoredCluster(context_, host_);
   }
 
  private:
@@ -139,16 +136,8 @@ class HostRestore {
     options.choose_keys = [this](const OldCluster& old) { return ChooseKeys(old); };
     KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, restorer_->Restore(options));
     KEEL_RETURN_IF_ERROR(host_->Commit());
-    PrintAdvice(context_,
-                "Restored " + outcome.DescribeState() + ". " + about_ca_ + "\n" +
-                    restorer_->DescribeEffects(outcome) +
-                    (is_drill_ ? "This is a drill: the new cluster has no archive, and the old one "
-                                 "may go on.\n"
-                               : "The new cluster replaces the old one, and keeps its archive. Old "
-                                 "members stop only once they\nreach it at a former address, so "
-                                 "switch them off or let them join.\n") +
-                    "Let the other hosts join before applications write, or their writes are on "
-                    "one disk.\n");
+    PrintAdvice(context_, "Restored " + outcome.DescribeState() + ". " + about_ca_ + "\n" +
+                              restorer_->DescribeEffects(outcome) + DescribeRole());
     return {};
   }
 
@@ -181,9 +170,9 @@ class HostRestore {
       KEEL_ASSIGN_OR_RETURN(ca, MakeCa());
       return std::optional<net::tls::KeyPair>();
     }
+    const Result<net::tls::KeyPair> member = host_->keys().ReadMemberKey();
     if (!recovery_.has_value()) {
       ca = *own;
-      const Result<net::tls::KeyPair> member = host_->keys().ReadMemberKey();
       return member.ok() ? std::optional(*member) : std::nullopt;
     }
     const std::string newest = restorer_->sealed_ca();
@@ -196,31 +185,59 @@ class HostRestore {
           HexNumber(restorer_->chosen().cluster_id));
     }
     ca = contents.ca();
-    return std::optional<net::tls::KeyPair>(
-        {contents.signer().certificate(), contents.signer().key()});
+    net::tls::KeyPair sponsor{contents.signer().certificate(), contents.signer().key()};
+    if (!has_ca || !member.ok()) return std::optional(sponsor);
+    // This host's cluster may be a successor of the backup's, which trusts only the member's key.
+    KEEL_ASSIGN_OR_RETURN(sponsor.certificate, net::tls::Vouch(sponsor, "former", member->key));
+    sponsor.key = member->key;
+    return std::optional(sponsor);
   }
 
   // A cluster without a sealed CA gets a recovery key of its own after its start. Requires Stage().
   Result<restore::MemberKeys> ChooseKeys(const OldCluster& old) const {
     if (is_drill_) return restore::MemberKeys();
-    if (recovery_.has_value()) return MakeSuccessorKeys(cluster_.keys.ca, *recovery_);
+    // Without its file, the member says that it lacks the key, and archives nothing.
+    const auto own = ReadHostKeys(host_->PathOf(".")).value_or(restore::MemberKeys());
+    if (recovery_.has_value()) {
+      if (!own.sealed_ca.empty() && !note_.is_drill && !UnsealCa(own.sealed_ca, *recovery_).ok()) {
+        context_.terminal().Note(
+            "warning: this host knows another recovery key, but new backups will need the one that "
+            "you have given. If that is the older one, run `keelctl cluster new-recovery-key "
+            "FILE`");
+      }
+      return MakeSuccessorKeys(cluster_.keys.ca, *recovery_, sponsor_.value());
+    }
     if (host_->keys().ReadCa().value_or(api::Ca()).key() != cluster_.keys.ca.key())
       return restore::MemberKeys();
-    // Without its file, the member says that it lacks the key, and archives nothing.
-    return InheritKeys(ReadHostKeys(host_->PathOf(".")).value_or(restore::MemberKeys()),
-                       old.sealed_ca);
+    if (flags_.Switch("force")) {
+      context_.terminal().Note(
+          "warning: the old hosts can read the new backups. If a thief has one, run `keelctl "
+          "cluster init --recovery-key FILE` before applications write");
+    }
+    return InheritKeys(own, old.sealed_ca);
+  }
+
+  [[nodiscard]] std::string DescribeRole() const {
+    if (is_drill_)
+      return "This is a drill: the new cluster has no archive, and the old one may go on.\n";
+    return "The new cluster replaces the old one, and " +
+           (archive_.empty() ? "has no archive" : "archives to " + archive_) +
+           ".\nOld members stop only once they reach it at a former address, so switch them off or "
+           "let them join.\nA standby cannot follow it: make a new one.\nLet the other hosts join "
+           "before applications write, or their writes are on one disk.\n";
   }
 
   Status Stage(const OldCluster& old) {
     HostKeys::Contents& keys = cluster_.keys;
-    KEEL_ASSIGN_OR_RETURN(const auto sponsor, ChooseCa(old));
-    if (sponsor.has_value()) {
+    archive_ = restorer_->newest_archive().value_or(restore::ArchiveSetting{old.archive}).address;
+    KEEL_ASSIGN_OR_RETURN(sponsor_, ChooseCa(old));
+    if (sponsor_.has_value()) {
       KEEL_ASSIGN_OR_RETURN(keys.member.certificate,
-                            net::tls::Vouch(*sponsor, "founder", keys.member.key));
+                            net::tls::Vouch(*sponsor_, "founder", keys.member.key));
     }
     api::SealedCa sealed;
     (void)sealed.ParseFromString(old.sealed_ca);
-    const bool is_old_ca = (sponsor.has_value() && recovery_.has_value()) ||
+    const bool is_old_ca = (sponsor_.has_value() && recovery_.has_value()) ||
                            Sha256Of(keys.ca.SerializeAsString()) == sealed.fingerprint();
     about_ca_ = is_old_ca ? "The cluster keeps its CA, so its clients trust it."
                           : "The CA differs from that of the backup, so give its clients " +
@@ -241,7 +258,9 @@ class HostRestore {
   std::optional<std::string> recovery_;
   std::optional<Restorer> restorer_;
   Host::Cluster cluster_;
+  std::optional<net::tls::KeyPair> sponsor_;
   std::string about_ca_;
+  std::string archive_;
 };
 
 }  // namespace

@@ -45,10 +45,12 @@ Status CheckRestoreFlags(const CommandContext& context) {
                                                  "encryption-key-file", "encryption-key-command"};
   for (const std::string& flag : other_flags) {
     if (!flags.IsSet(flag) || flags.Switch("dry-run")) continue;
-    return InvalidArgument("--" + flag +
-                           (makes_directory
-                                ? " does not go with --data-dir"
-                                : " needs --data-dir; otherwise, flags of keeld follow --"));
+    return InvalidArgument(
+        "--" + flag +
+        (makes_directory
+             ? " does not go with --data-dir"
+             : " needs --data-dir; for this host's member, end the command with `-- --" + flag +
+                   "=VALUE`, and give absolute paths"));
   }
   if (makes_directory && (context.words().size() > context.arguments().before_dashes ||
                           flags.Text("data-dir").empty()))

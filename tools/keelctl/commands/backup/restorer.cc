@@ -74,7 +74,11 @@ Status Restorer::Choose() {
   KEEL_ASSIGN_OR_RETURN(chosen_, Decide());
   KEEL_ASSIGN_OR_RETURN(const std::string plan, Announce(chosen_));
   KEEL_RETURN_IF_ERROR(evidence_.CheckIsComplete(chosen_));
-  is_lossless_ = CoversEveryMajority(chosen_, evidence_.sources());
+  // With --force, the old cluster may go on writing.
+  is_lossless_ = !evidence_.wishes().is_forced && CoversEveryMajority(chosen_, evidence_.sources());
+  // A snapshot may be from before the archive was switched on, moved or encrypted.
+  if (chosen_.kind == RestoreSource::Kind::kSnapshot)
+    newest_archive_ = evidence_.FindCurrentArchive();
   Print("This restore brings back " + plan + ".\n");
   return {};
 }
@@ -176,6 +180,7 @@ Result<BackupSource::Outcome> Restorer::Restore(restore::RestoreOptions options)
   options.is_alone = true;
   options.is_read_only = context_.flags().Switch("read-only");
   options.replaces = !is_drill_;
+  options.archive = newest_archive_;
   options.drops_encryption = context_.flags().Switch("drop-encryption");
   options.widens_skip = !context_.flags().IsSet("skip-ids");
   if (context_.flags().IsSet("skip-ids") || !(is_drill_ || is_lossless_)) {

@@ -23,6 +23,10 @@ class Restorer {
   [[nodiscard]] const RestoreSource& chosen() const { return chosen_; }
   // Returns the newest sealed CA that the recovery key opens, or an empty text.
   [[nodiscard]] std::string sealed_ca() const;
+  // Returns the archive of the new cluster, if that is not the one that its source names.
+  [[nodiscard]] const std::optional<restore::ArchiveSetting>& newest_archive() const {
+    return newest_archive_;
+  }
   // Creates the member that `options` name, and adds all other options. Until that has succeeded,
   // an old member in its directory stays as it is.
   [[nodiscard]] Result<BackupSource::Outcome> Restore(restore::RestoreOptions options);
@@ -44,6 +48,7 @@ class Restorer {
   Evidence evidence_;
   std::optional<BackupSource> drill_backup_;
   RestoreSource chosen_;
+  std::optional<restore::ArchiveSetting> newest_archive_;
   bool is_lossless_ = false;
   std::string aside_;  // the folder of the old member's data
 };

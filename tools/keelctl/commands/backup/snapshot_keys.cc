@@ -48,6 +48,11 @@ Result<backup::Keys> ChooseCurrentKey(const CommandContext& context,
                    "as root on a member's host, give --recovery-key, or add --plain");
   }
   context.terminal().Note("the snapshot is encrypted; the cluster's recovery key opens it");
+  const std::string left = FindHostDirectory(context) + "/recovery.key";
+  if (ReadRecoveryKey(left).ok()) {
+    context.terminal().Note("warning: that key is still in " + left +
+                            ": move it to a safe place, or the snapshot is lost with this host");
+  }
   backup::Keys keys;
   keys.Use(key);
   return keys;

@@ -15,6 +15,8 @@ constexpr double kRehearsalGraceSecondsMin = 3'600;
 void CheckSnapshots(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
   // A member that does not answer may have served the snapshots.
   if (backups.without_archive.size() < survey.members.size()) return;
+  // A member without its store does not know the settings.
+  if (survey.HasMetric("keel_raft_state_lost")) return;
   // A standby is itself a copy of its source.
   if (survey.members.front().metrics.ValueOr("keel_standby", 0) != 0) return;
   const double age_seconds = backups.now_seconds - backups.snapshot_seconds;
@@ -116,13 +118,13 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
       {.severity = Finding::Severity::kWarning,
        .name = "archive-ambiguous",
        .what = "the address of the archive also has the archives of other clusters",
-       .meaning = "a restore does not choose this cluster unless you add its /ID to the address",
-       .advice = "`keelctl archive status ADDRESS` lists them. If this cluster is empty and you "
-                 "meant to restore, stop it, move its folder away, and start empty members with "
-                 "--restore-from. If one is a drill, or was replaced by this cluster, stop it and "
-                 "move its folder away. If they "
-                 "share the address on purpose, give each its own, or always restore with /ID. "
-                 "docs/reference/recovery.md has the steps"});
+       .meaning = "if one of them has replaced this cluster, both take writes; and a restore needs "
+                  "--cluster-id to choose this one",
+       .advice =
+           "`keelctl archive status ADDRESS` lists them. If one was restored from another, stop "
+           "all members of the one that you give up, at once. If this cluster is empty and "
+           "you meant to restore, stop it, and restore. Then move the folder of the stopped "
+           "cluster away (docs/reference/recovery.md, Several clusters at one address)"});
 }
 
 void CheckRehearsals(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {

@@ -329,7 +329,8 @@ void CheckDamage(const Case& c) {
       c.Find({.name = "store-damaged",
               .what = "member " + each.name() + " has a damaged or incomplete store",
               .meaning = "it needs a new one from a healthy leader, or else from the archive",
-              .advice = "check its disk and its log; if neither can help, run `keelctl restore` "
+              .advice = "wait, and check its disk; only if its log says store_rebuild_failed, run "
+                        "`keelctl restore` "
                         "(docs/reference/recovery.md, A damaged store)"});
     }
     if (!HasDamagedLog(each)) continue;

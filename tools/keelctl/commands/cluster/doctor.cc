@@ -79,6 +79,7 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
 
 void CheckSealedCa(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
   if (member.metrics.ValueOr("keel_own_ca", 0) == 0) return;
+  if (member.metrics.ValueOr("keel_raft_state_lost", 0) != 0) return;  // it knows no seal now
   const auto ca =
       calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
   if (ca.ok() && ca->lacks_backup_key()) {

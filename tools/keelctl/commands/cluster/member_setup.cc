@@ -65,11 +65,17 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
             .advice = "run `keelctl settings set archive` with S3 or a shared directory"});
     }
   }
+  // Such a host has joined since its last call.
+  for (const SurveyedMember& each : survey.members) {
+    if (!each.answers) continue;
+    for (const std::string& url : each.member.peerurls()) old_members.erase(Printable(url));
+  }
   if (!old_members.empty()) {
     warn({.name = "old-members",
           .what = "members of a replaced cluster still run at " + Join(old_members, ", "),
           .meaning = "clients that reach them get errors or old data",
-          .advice = "run `systemctl disable --now keeld` on those hosts"});
+          .advice =
+              "let those hosts join this cluster, or run `systemctl disable --now keeld` there"});
   }
   if (!rejected.empty()) {
     warn({.name = "rejected-cluster",

@@ -36,15 +36,16 @@ class ClusterInit {
 
   Status Finish() {
     KEEL_RETURN_IF_ERROR(EnableLogins());
+    RestoreNote note = host_->ReadRestoreNote();
     // A second recovery key could be mistaken for that of the real cluster, and be kept instead.
-    if (host_->ReadRestoreNote().is_drill && !recovery_.has_value()) {
-      PrintAdvice(context_, host_->DescribeUse() + "\n");
-      return Invite();
-    }
+    const bool needs_key = !note.is_drill || recovery_.has_value();
     // A read replica follows a replaced CA in this way.
-    KEEL_RETURN_IF_ERROR(host_->keys().IsReplica() ? host_->RenewCertificate() : SaveSealedCa());
+    if (needs_key)
+      KEEL_RETURN_IF_ERROR(host_->keys().IsReplica() ? host_->RenewCertificate() : SaveSealedCa());
+    note.unfinished.clear();
+    KEEL_RETURN_IF_ERROR(host_->WriteRestoreNote(note));
     PrintAdvice(context_, host_->DescribeUse() + "\n");
-    if (files_.Exists(key_path_).value_or(false)) {
+    if (needs_key && files_.Exists(key_path_).value_or(false)) {
       PrintAdvice(
           context_,
           "Move the recovery key " + key_path_ +

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "api/keel/admin.pb.h"
+#include "api/keel/console.pb.h"
 #include "api/keel/setup.pb.h"
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
@@ -35,7 +36,7 @@ Result<pb::MemberListResponse> ReadMembers(Calls& calls) {
 }
 
 Result<std::string> DescribeAccess(Calls& calls) {
-  std::string text = "Members (member remove):\n";
+  std::string text = "Members (cluster lock-out; `member remove` leaves them the backups' key):\n";
   KEEL_ASSIGN_OR_RETURN(const auto list, ReadMembers(calls));
   for (const pb::Member& member : list.members()) {
     text += "  " + Printable(member.name().empty() ? Hex(member.id(), 1) : member.name()) + " at " +
@@ -80,9 +81,15 @@ Result<std::string> DescribeAccess(Calls& calls) {
 // The removal comes first, or the members would hand the new key to the thief.
 Status ChangeKeyAfterRemoval(CommandContext& context) {
   if (!context.flags().IsSet("recovery-key")) {
-    PrintAdvice(context,
-                "\nThe host can still read new backups. To end that, run `keelctl cluster init "
-                "--recovery-key FILE` on a member's host.\n");
+    const std::string open =
+        "the host can still read new backups: to end that, run `keelctl cluster init "
+        "--recovery-key "
+        "FILE` on a member's host";
+    KEEL_ASSIGN_OR_RETURN(const auto archive, context.calls().Any<api::ListArchiveResponse>(
+                                                  method::kListArchive, api::ListArchiveRequest(),
+                                                  {.is_idempotent = true}));
+    if (archive.is_encrypted()) return FailedPrecondition(open);
+    context.terminal().Note("warning: " + open);
     return {};
   }
   KEEL_ASSIGN_OR_RETURN(const std::string key,

@@ -69,8 +69,10 @@ Status NewRecoveryKey(CommandContext& context) {
                            ". Move it to a safe place away from these hosts.\n");
   KEEL_RETURN_IF_ERROR(AwaitBaseWithKey(context, key_id));
   PrintAdvice(context,
-              "It opens the whole archive, and the old key opens nothing that is written from now "
-              "on.\nEarlier snapshot files, and archives at earlier addresses, still need the old "
+              "It opens this cluster's whole archive, and the old key opens nothing that is "
+              "written from now "
+              "on.\nEarlier snapshot files, and archives of earlier addresses or replaced "
+              "clusters, still need the old "
               "key.\nIf that was stolen, its thief may have the key of the CA: consider a new CA "
               "(docs/reference/security.md).\n");
   return {};

@@ -374,7 +374,7 @@ Status Host::Commit() {
   KEEL_RETURN_IF_ERROR(keys().CopyFrom(staged));
   KEEL_ASSIGN_OR_RETURN(const std::string profile, ReadFile(staged.directory + "/keelctl.conf"));
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), profile));
-  KEEL_RETURN_IF_ERROR(WriteRestoreNote(RestoreNote::Read(staged.directory)));
+  KEEL_RETURN_IF_ERROR(WriteRestoreNote(RestoreNote::Read(staged.directory, data_dir_)));
   const std::string path = PathOf(kFlagsFile);
   if (std::rename(PathOf(kStagedFlagsFile).c_str(), path.c_str()) != 0)
     return ErrnoStatus(errno, path);

@@ -95,7 +95,8 @@ class Sample:
     def restore(self, *command):
         """Replaces the member's directory by a restored one, and starts the member. Returns the output of the command."""
         self.member.data_dir = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.directory)) / "restored"
-        output = self.keelctl(*command, *self.key_flags, f"--name={self.member.name}", f"--data-dir={self.member.data_dir}",
+        at_rest = [f"--encryption-key-file={self.folder / 'data.key'}"] if self.is_encrypted else []
+        output = self.keelctl(*command, *self.key_flags, *at_rest, f"--name={self.member.name}", f"--data-dir={self.member.data_dir}",
                               f"--initial-cluster={self.cluster.initial}", "--initial-cluster-token=test")
         self.start()
         return output

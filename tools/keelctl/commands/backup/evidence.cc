@@ -197,7 +197,7 @@ Status Evidence::Update(const restore::RestoreOptions::OldCluster& old,
   if (chosen.kind == RestoreSource::Kind::kSnapshot)
     members_of_snapshot_ = ListMembers(node::DecodeConfigEntry(old.config));
   // An earlier moment of an archive may have had another address.
-  if (chosen.kind != RestoreSource::Kind::kArchive)
+  if (chosen.kind != RestoreSource::Kind::kArchive && !FindLaterArchive(chosen).has_value())
     KEEL_RETURN_IF_ERROR(OpenArchiveOnce(old.archive));
   AskMembers();
   return interrupt::StopRequested() ? Cancelled("interrupted; nothing has changed") : Status();
@@ -227,7 +227,9 @@ void Evidence::AddPredecessors(restore::RestoreOptions* options) const {
   options->also_replaced.erase(0);
 }
 
-std::optional<restore::ArchiveSetting> Evidence::FindCurrentArchive() const {
+std::optional<restore::ArchiveSetting> Evidence::FindLaterArchive(
+    const RestoreSource& chosen) const {
+  if (chosen.kind != RestoreSource::Kind::kSnapshot || !wishes_.goes_back) return std::nullopt;
   for (const auto& backup : backups_) {
     if (!backup->is_archive() || backup->archive().has_left) continue;
     const backup::Catalogue& catalogue = backup->archive().catalogue();

@@ -76,9 +76,7 @@ Status Restorer::Choose() {
   KEEL_RETURN_IF_ERROR(evidence_.CheckIsComplete(chosen_));
   // With --force, the old cluster may go on writing.
   is_lossless_ = !evidence_.wishes().is_forced && CoversEveryMajority(chosen_, evidence_.sources());
-  // A snapshot may be from before the archive was switched on, moved or encrypted.
-  if (chosen_.kind == RestoreSource::Kind::kSnapshot)
-    newest_archive_ = evidence_.FindCurrentArchive();
+  newest_archive_ = evidence_.FindLaterArchive(chosen_);
   Print("This restore brings back " + plan + ".\n");
   return {};
 }

@@ -51,7 +51,7 @@ def destroy(*hosts):
 @contextlib.contextmanager
 def cut(*matches):
     rules = "\n".join(f"{match} drop" for match in matches)
-    nft("table bridge cut {\n chain all {\n type filter hook prerouting priority 0;\n" + rules + "\n}\n}")
+    nft("table bridge cut {\n chain frames {\n type filter hook prerouting priority 0;\n" + rules + "\n}\n}")
     yield
     nft("delete table bridge cut")
 

@@ -109,6 +109,7 @@ def follow_page(hosts):
     break_the_next_start(d)
     load.demand_nothing_lost([a, c, d])
     lose_the_majority(page, a, [c, d])
+    load.credentials = root_credentials(a)  # Those of the old members have ended with their cluster.
     load.demand_nothing_lost([a])
     a.run("keelctl put last archived")
     wait_for("the archive has all writes", lambda: "archived" in a.run(
@@ -117,7 +118,7 @@ def follow_page(hosts):
         host.run("systemctl is-enabled keeld; systemctl kill --signal=KILL keeld; rm -r /var/lib/keel/data")
     page.run_step("restore")
     page.run_step("join the new cluster")
-    load.credentials = root_credentials(e)  # Those of the lost hosts have ended with their cluster.
+    load.credentials = root_credentials(e)
     load.demand_nothing_lost([e, a])
     assert "s3://backups/keel" in e.run("keelctl settings list")
     assert a.run("set -a; . checkout/keel.env; keelctl get shop/greeting") == "shop/greeting\nhello\n"

@@ -51,7 +51,8 @@ class ContradictionTest : public testing::Test {
                               .snapshot = world_.engine().Snapshot(),
                               .applied = applied,
                               .applied_term = world_.store().state().applied_term,
-                              .revision = world_.store().state().revision});
+                              .revision = world_.store().state().revision,
+                              .settings = std::make_shared<kv::Settings>()});
     const Status saved = SaveChunks(&files, ChunksOf(view));
     ASSERT_TRUE(saved.ok()) << saved;
     EXPECT_EQ(VerifyFile(&files).status().code(), Code::kDataLoss);

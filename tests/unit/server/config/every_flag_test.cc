@@ -121,6 +121,7 @@ std::vector<gflags::CommandLineFlagInfo> DefinedFlags() {
   gflags::GetAllFlags(&flags);
   std::erase_if(flags, [](const auto& flag) {
     return !flag.filename.ends_with("server/config/flags.cc") &&
+           !flag.filename.ends_with("server/config/restore_flags.cc") &&
            !flag.filename.ends_with("server/config/tracing_flags.cc");
   });
   return flags;

@@ -68,6 +68,9 @@ def a_stale_survivor(a, b, c):
     revision = revision_of(b)
     destroy(b, c)
     a.run("systemctl start --no-block keeld")
+    a.run("keelctl restore --replace >said 2>&1 & until grep -qs watching said; do kill -0 $!; sleep 0.2; done; kill $!; wait $! || true")
+    wait_for("an interrupted restore starts the member again", lambda: "event=started" in a.run(
+        "journalctl -o cat _PID=$(systemctl show keeld --property=MainPID --value)"), 120)
     said = a.run("keelctl restore --replace 2>&1")
     assert "the newest state" in said and "watching the archive" in said and "were raised by" in said, said
     demand_nothing_lost(load, a)

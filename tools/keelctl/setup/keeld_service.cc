@@ -19,16 +19,31 @@
 namespace keel::ctl {
 namespace {
 
+Status RunShell(const std::string& command, bool (*must_stop)()) {
+  const std::string script = "out=$(exec 2>&1; " + command + R"() || printf '%s\n' "$out")";
+  KEEL_ASSIGN_OR_RETURN(const std::string output, ReadCommandOutput({.command = script,
+                                                                     .output_bytes_max = 4096,
+                                                                     .timeout_ms = 180'000,
+                                                                     .must_stop = must_stop}));
+  if (output.empty()) return {};
+  return FailedPrecondition("`" + command + "` failed: " + std::string(Trim(output)));
+}
+
+// An interrupted restore must still be able to start the member that it has stopped.
+Status RunToEnd(const std::string& command) {
+  return RunShell(command, [] { return false; });
+}
+
 class SystemdService final : public KeeldService {
  public:
   // A restart also ends systemd's pause after a failure.
   Status Start() override {
-    KEEL_RETURN_IF_ERROR(RunQuietly("systemctl enable keeld"));
-    return IsRunning() ? Status() : RunQuietly("systemctl restart --no-block keeld");
+    KEEL_RETURN_IF_ERROR(RunToEnd("systemctl enable keeld"));
+    return IsRunning() ? Status() : RunToEnd("systemctl restart --no-block keeld");
   }
   Status Stop() override { return RunQuietly("systemctl stop keeld"); }
   bool IsRunning() override {
-    return RunQuietly("systemctl show keeld --property=Job,MainPID | grep -q '=[1-9]'").ok();
+    return RunToEnd("systemctl show keeld --property=Job,MainPID | grep -q '=[1-9]'").ok();
   }
   [[nodiscard]] std::string LogCommand() const override {
     return "journalctl -u keeld -o cat -n 30";
@@ -117,14 +132,7 @@ std::unique_ptr<KeeldService> KeeldService::OfProcess(Process process) {
 }
 
 Status RunQuietly(const std::string& command) {
-  const std::string script = "out=$(exec 2>&1; " + command + R"() || printf '%s\n' "$out")";
-  KEEL_ASSIGN_OR_RETURN(const std::string output,
-                        ReadCommandOutput({.command = script,
-                                           .output_bytes_max = 4096,
-                                           .timeout_ms = 180'000,
-                                           .must_stop = interrupt::StopRequested}));
-  if (output.empty()) return {};
-  return FailedPrecondition("`" + command + "` failed: " + std::string(Trim(output)));
+  return RunShell(command, interrupt::StopRequested);
 }
 
 }  // namespace keel::ctl

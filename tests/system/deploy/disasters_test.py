@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import re
 import sys
 
 import pytest
@@ -127,7 +126,8 @@ def a_stolen_host(thief, a, b, new):
         a.run(f"keelctl cluster lock-out {thief.name} --recovery-key recovery.key")
         load.wait_writes(20, 120)
     wait_until_archived(a)
-    assert re.search("encrypted|key", refusal(thief, f"{ARCHIVE} --drill --dir stolen --address 127.0.0.1:4001"))
+    said = refusal(thief, f"{ARCHIVE} --drill --dry-run")
+    assert "another key" in said, said
     destroy(a, b)
     new.put("recovery.key", a.run("cat recovery.key").encode())
     new.run(f"keelctl restore {ARCHIVE} --replace --force --recovery-key recovery.key")

@@ -8,6 +8,9 @@ from .processes import ShopError, wait_for
 
 INDEXED_TABLES = ("order/requests", "user/mails", "queue/order", "queue/payment", "queue/mail")
 
+# A restore skips this many numbers, because lost orders may have had them. No other gap is allowed.
+SKIPPED_BY_RESTORE = 1_000_000
+
 
 def below(data, prefix):
     return {key[len(prefix):]: value for key, value in data.items() if key.startswith(prefix)}
@@ -58,7 +61,8 @@ class Books:
             yield f"{name} has no order or no invoice"
         for name in set(orders) - {order["id"] for order in self.requests.values()}:
             yield f"the order {name} belongs to no request"
-        if sorted(order["number"] for order in orders.values()) != list(range(1, self.last_number + 1)):
+        numbers = [0, *sorted(order["number"] for order in orders.values()), self.last_number + 1]
+        if any(later <= number or (later - number) % SKIPPED_BY_RESTORE != 1 for number, later in zip(numbers, numbers[1:])):
             yield f"the {len(orders)} orders do not have the numbers from 1 to {self.last_number}"
         for name, promise in accepted.items():
             if any(orders.get(name, {}).get(field) != promise.order[field] for field in ("number", "user", "items", "cents")):

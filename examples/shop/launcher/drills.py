@@ -177,9 +177,11 @@ def backup(shop):
     require(not later, f"{len(later)} restored orders are newer than the chosen second")
     say(f"{len(books.orders)} of {len(customers.accepted)} orders were placed before that second; the shop opens again")
     wait_for("the balancer serves the shop", shop.fill_shelves)
+    given = {promise.order["number"] for promise in customers.accepted.values()}
     with Customers(shop) as customers:
         customers.wait_for_orders(per_customer=1)
     close_books(shop, customers)
+    require(given.isdisjoint(promise.order["number"] for promise in customers.accepted.values()), "a new order has the number of a lost one")
 
 
 def sharding(shop):

@@ -288,7 +288,7 @@ def test_without_an_archive_writes_continue_until_there_is_a_gap(cluster):
     text = succeeds("archive", "verify", cluster.archive)
     assert "gap: indexes" in text, text
     made = os.path.join(cluster.directory, "made")
-    flags = [cluster.archive, f"--data-dir={made}", "--name=n1", f"--initial-cluster={cluster.initial}"]
+    flags = [cluster.archive, "--drill", f"--data-dir={made}", "--name=n1", f"--initial-cluster={cluster.initial}"]
     refused = keelctl("restore", f"--to={during + 1}", *flags)
     assert refused.returncode != 0 and "gap" in refused.stderr, refused.stderr
     assert not os.path.exists(made), "a refused restore must create nothing"

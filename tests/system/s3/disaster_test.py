@@ -159,7 +159,7 @@ def test_an_encrypted_archive_is_restored_into_an_encrypted_directory(cluster):
     with cluster.beside(f"--restore-from={cluster.archive}", starts=False) as member:
         member.start()
         assert "is encrypted" in await_refusal(member)
-    with cluster.beside(f"--restore-from={cluster.archive}", key) as member:
+    with cluster.beside(f"--restore-from={cluster.archive}", key, "--drop-encryption") as member:
         assert files_with_plain_values(member.data_dir), "the search finds values in a directory without a key"
     assert [name for name in cluster.objects() if b"plain-" in cluster.store.get(name)] == [], "objects with readable values"
     cluster.start(f"--restore-from={cluster.archive}")

@@ -54,4 +54,4 @@ def test_the_guide_brings_back_an_archive_that_an_attacker_has_hidden(cluster):
 
     run_blocks(shell_blocks("docs/guides/backup.md", __file__), ["lock", "markers", "copy", "judge"],
                environment, cluster.directory, {"markers": attack})
-    assert cluster.restore_beside(key_flag, source=copy) == 30, "restored writes"
+    assert cluster.restore_beside(key_flag, "--drop-encryption", source=copy) == 30, "restored writes"

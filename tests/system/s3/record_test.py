@@ -124,7 +124,7 @@ def test_a_restored_cluster_does_not_drop_the_encryption_of_its_backups_by_mista
     key = encrypt(cluster).replace("archive-", "", 1)
     cluster.start()
     write_and_destroy(cluster, 5)
-    with cluster.restored_by_keelctl("restore", "--drill", cluster.archive, key) as member:
+    with cluster.restored_by_keelctl("restore", "--drill", cluster.archive, key, "--drop-encryption") as member:
         command = ("settings", "set", "archive", f"{cluster.folder}/moved", f"--endpoints={member.endpoint}")
         assert "earlier backups were encrypted" in cluster.fails(*command)
         cluster.succeeds("settings", "reset", "archive", command[-1])

@@ -166,7 +166,7 @@ def test_no_plain_byte_reaches_the_disk_during_an_encrypted_restore(cluster, pro
             member.kill()
             proxy.await_end_of_clients()
             return files_with_plain_values(place)
-    assert find_plain_files_in_the_middle(), "the search finds values in a restore without a key"
+    assert find_plain_files_in_the_middle("--drop-encryption"), "the search finds values in a restore without a key"
     assert find_plain_files_in_the_middle(disk_key) == [], "files with readable values"
 
 

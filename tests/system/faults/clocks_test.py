@@ -153,7 +153,7 @@ def check_a_jump_and_its_correction(cluster, change_clock):
     wait_for("the archive has a base", lambda: list(archive.glob("*/*/base*")))
 
     def restore(time_ms):
-        return keelctl(cluster, f"restore {archive} --to={time_ms} --data-dir={cluster.directory}/{time_ms} "
+        return keelctl(cluster, f"restore --drill {archive} --to={time_ms} --data-dir={cluster.directory}/{time_ms} "
                                 "--name=a --initial-cluster=a=http://127.0.0.1:1")
 
     def undo(time_ms, flags=""):

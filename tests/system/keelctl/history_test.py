@@ -340,7 +340,7 @@ def test_a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
                        "--initial-cluster-token=test"]
         subprocess.run(run_restore, check=True, capture_output=True, timeout=120, env=ENVIRONMENT)
 
-    for step in (member.kill, lambda: restore("restore", str(archive)), lambda: restore("snapshot", "restore", str(snapshot))):
+    for step in (member.kill, lambda: restore("restore", "--drill", str(archive)), lambda: restore("snapshot", "restore", str(snapshot))):
         step()
         member.start()
         cluster.wait_healthy()

@@ -99,3 +99,10 @@ def test_a_lock_out_lists_what_the_thief_has_left(site):
     a.ctl("cluster", "lock-out", f"{spy:x}")
     assert a.names() == ["a", "b"]
     thief.ctl("get", "k", f"--endpoints={a.endpoint}", fails="belongs to no member")
+
+
+def test_a_lock_out_fails_while_the_host_can_read_the_encrypted_archive(site):
+    a, _, _ = site.start("abc")
+    site.start_archive(a)
+    a.ctl("cluster", "lock-out", "c", fails="can still read new backups")
+    assert a.names() == ["a", "b"]

@@ -186,7 +186,10 @@ Status Evidence::Collect() {
   ReadDisk();
   KEEL_RETURN_IF_ERROR(CheckHasMoreThanDrill());
   KEEL_RETURN_IF_ERROR(OpenBackups());
-  if (!disk_.has_value() && backups_.empty()) KEEL_RETURN_IF_ERROR(probe_.CheckSettings());
+  if (!disk_.has_value() && backups_.empty()) {
+    if (const Status usable = probe_.CheckSettings(); !usable.ok())
+      return FailedPrecondition(std::string(usable.message()));
+  }
   AskMembers();
   if (sources_.empty() && !unreadable_.empty()) return FailedPrecondition(unreadable_.front());
   return interrupt::StopRequested() ? Cancelled("interrupted") : Status();

@@ -89,7 +89,7 @@ Status ChangeKeyAfterRemoval(CommandContext& context) {
                                                   method::kListArchive, api::ListArchiveRequest(),
                                                   {.is_idempotent = true}));
     if (archive.is_encrypted()) return FailedPrecondition(open);
-    context.terminal().Note("warning: " + open);
+    PrintAdvice(context, "\nNote that " + open + ".\n");
     return {};
   }
   KEEL_ASSIGN_OR_RETURN(const std::string key,

@@ -129,7 +129,8 @@ Result<std::string> DataExchange::Commit(const Clock& clock) {
   while (EntryExists(AsideFolder(directory_, plan))) plan[1] += "+";
   KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(directory_));
   std::erase_if(names, StaysInPlace);
-  std::ranges::partition(names, [](const std::string& name) { return name == kVersionFile; });
+  std::partition(names.begin(), names.end(),
+                 [](const std::string& name) { return name == kVersionFile; });
   plan.insert(plan.end(), names.begin(), names.end());
   if (!EntryExists(next())) KEEL_RETURN_IF_ERROR(files_.CreateDirectory(next()));
   KEEL_RETURN_IF_ERROR(CopyOwner(directory_, next()));
@@ -161,7 +162,8 @@ Status DataExchange::MakeMoves() {
   }
   KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(next()));
   std::erase_if(names, [](const auto& name) { return name == kPlanName || name == "LOCK"; });
-  std::ranges::partition(names, [](const std::string& name) { return name != kVersionFile; });
+  std::partition(names.begin(), names.end(),
+                 [](const std::string& name) { return name != kVersionFile; });
   for (const std::string& name : names) KEEL_RETURN_IF_ERROR(move(name, next(), directory_));
   std::error_code ignored;  // the next exchange removes it
   std::filesystem::remove_all(next(), ignored);

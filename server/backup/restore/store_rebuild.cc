@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 #include <optional>
-#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -133,7 +132,8 @@ Status StoreRebuilder::BuildFromHistory(const backup::Head& head, bool has_fork)
 std::vector<StoreRebuilder::Attempt> StoreRebuilder::Plan(const backup::Catalogue& catalogue,
                                                           bool has_fork) const {
   std::vector<Attempt> attempts;
-  for (const backup::Base& base : catalogue.bases | std::views::reverse) {
+  for (size_t count = catalogue.bases.size(); count > 0; --count) {
+    const backup::Base& base = catalogue.bases[count - 1];
     const Index earliest = std::max(base.at.index, log_.report.base.index);
     const Index latest = std::min(catalogue.EndAfter(base).index, log_.report.last.index);
     if (earliest > latest) continue;

@@ -4,7 +4,6 @@
 #include <cstdlib>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <string>
 #include <utility>
 
@@ -54,7 +53,9 @@ Result<RestoreSite> SiteOf(const Host& host) {
 // Takes the service's settings for S3, unless the operator has set some. No thread may run yet.
 void UseServiceVariables(const CommandContext& context, const Host& host) {
   const auto is_for_s3 = [](std::string_view name) { return name.starts_with("AWS_"); };
-  if (std::ranges::any_of(std::views::keys(context.environment()), is_for_s3)) return;
+  for (const auto& [name, value] : context.environment()) {
+    if (is_for_s3(name)) return;
+  }
   for (const std::string& line : Split(ReadFile(host.PathOf("keeld.env")).value_or(""), '\n')) {
     const size_t equals = line.find('=');
     if (!is_for_s3(line) || equals == std::string::npos) continue;

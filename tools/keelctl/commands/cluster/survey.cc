@@ -135,8 +135,8 @@ std::optional<Survey> SurveyByMetrics(Calls& calls, uint64_t timeout_us) {
   };
   std::vector<SurveyedMember> replies = QueryEach(calls.options().endpoints, query);
   // The first reply says which cluster is meant.
-  std::ranges::stable_partition(replies,
-                                [](const auto& each) { return !SuccessorOf(each).empty(); });
+  std::stable_partition(replies.begin(), replies.end(),
+                        [](const auto& each) { return !SuccessorOf(each).empty(); });
   uint64_t cluster_id = 0;
   bool has_leader = false;
   Survey survey;

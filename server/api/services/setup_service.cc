@@ -277,6 +277,10 @@ void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const C
     const Result<std::string> stored = FindToken(parts, hash, id);
     if (!stored.ok()) return reply.Fail(stored.status());
     if (Status bad = CheckMayJoin(parts, message); !bad.ok()) return reply.Fail(std::move(bad));
+    // The joiner trusts only the keys that are listed now. A founder lists its own after its start.
+    const auto own = net::tls::ReadVouchers(parts->context->options().vouchers);
+    if (!own.empty() && members.infos.FindOwner(own.front().key_hash, *members.config).IsNone())
+      return reply.Fail(Unavailable("this member has only just started: repeat the command"));
     if (!reply.IsWanted()) return reply.Fail(Cancelled("the host has stopped waiting"));
     const node::Joiner joiner{.new_id = id,
                               .name = message.name(),

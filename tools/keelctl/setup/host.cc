@@ -256,7 +256,7 @@ Status Host::ReadCommandLine(const net::Address* cluster) {
 
 Status Host::ChooseNewMember() {
   KEEL_RETURN_IF_ERROR(ReadCommandLine(nullptr));
-  // Both checks need the member's ports.
+  // The checks below open the member's ports, so the old member must stop first.
   if (is_set_up()) KEEL_RETURN_IF_ERROR(service_->Stop());
   KEEL_RETURN_IF_ERROR(member_.CheckPorts());
   return CheckOperatorsFlags();

@@ -126,7 +126,7 @@ class HostRestore {
 
   Status StopAndRestore(RestoreSite site, const backup::Keys& keys) {
     KEEL_RETURN_IF_ERROR(host_->ChooseNewMember());
-    // Nothing else listens at this address, unless it is that of a NAT or a name.
+    // If the new member listens on its advertised address, no old member can still run there.
     if (host_->member().listen_host == host_->member().host)
       site.own_url = host_->member().client_url();
     KEEL_RETURN_IF_ERROR(restorer_.emplace(context_, site, keys).Choose());

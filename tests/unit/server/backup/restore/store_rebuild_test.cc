@@ -337,7 +337,7 @@ TEST(StoreRebuild, TheFormerAddressServesUntilTheNewOneHasABase) {
   EXPECT_EQ(cluster.rebuilds, 1u);
 }
 
-// Both copies of the disk elect their leader in the same term.
+// The test starts a member twice from one disk. Both runs get the same term, so only hashes differ.
 TEST(StoreRebuild, EachSideOfAForkGetsItsOwnHistory) {
   HealingCluster cluster(1, 1);
   SimMember& member = cluster.at(0);

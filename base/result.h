@@ -1,9 +1,9 @@
 // A value, or the Status that says why there is none.
 //
 // A function returns either: `return value;` or `return NotFound("...");`. Reading the value of a
-// failure is a bug and stops the process, and so is building a Result from an OK Status. A
-// moved-from Result keeps its kind, as std::optional does: a value stays a (moved-from) value, and
-// a failure stays a failure. Threads must not share a Result.
+// failure throws keel::Error in a program that uses libkeel, and stops keeld. Building a Result
+// from an OK Status is a bug. A moved-from Result keeps its kind, as std::optional does: a value
+// stays a (moved-from) value, and a failure stays a failure. Threads must not share a Result.
 #pragma once
 
 #include <type_traits>
@@ -77,8 +77,16 @@ class [[nodiscard]] Result {
   [[nodiscard]] T& operator*() & { return value(); }
   [[nodiscard]] const T& operator*() const& { return value(); }
   [[nodiscard]] T operator*() && { return std::move(*this).value(); }
-  T* operator->() { return &value(); }
-  const T* operator->() const { return &value(); }
+  T* operator->() & { return &value(); }
+  const T* operator->() const& { return &value(); }
+  // `for (auto& each : Call()->rows)` would outlive the Result. The SDK's installed headers define
+  // the macro, so applications cannot write that.
+  T* operator->() && {
+#ifdef KEEL_IN_APPLICATION
+    static_assert(sizeof(T) == 0, "-> of a temporary result can dangle: write .value().member");
+#endif
+    return &value();
+  }
 
   template <class U>
   [[nodiscard]] T value_or(U&& fallback) const& {
@@ -101,7 +109,7 @@ class [[nodiscard]] Result {
   }
 
   void CheckHasValue() const {
-    KEEL_CHECK(ok()) << "no value in a Result: " << std::get<kFailure>(state_).ToString();
+    if (!ok()) FailWithoutValue(std::get<kFailure>(state_));
   }
 
   State state_;

@@ -1,10 +1,14 @@
 #include "base/status.h"
 
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <cstddef>
+#include <cstdlib>
 #include <system_error>
 #include <utility>
+
+#include "base/check.h"
 
 namespace keel {
 
@@ -84,8 +88,9 @@ Status& Status::operator=(const Status& other) {
   return *this;
 }
 
-std::string_view Status::message() const {
-  return ok() ? std::string_view() : std::string_view(failure_->message);
+const std::string& Status::message() const& {
+  static const std::string* const kNoMessage = new std::string();  // It outlives all threads.
+  return ok() ? *kNoMessage : failure_->message;
 }
 
 Status Status::WithContext(std::string_view context) const {
@@ -104,6 +109,18 @@ std::string Status::ToString() const {
   std::string text(CodeName(code()));
   if (!message().empty()) text.append(": ").append(message());
   return text;
+}
+
+namespace {
+std::atomic<void (*)(const Status&)> missing_value_handler = nullptr;
+}  // namespace
+
+void SetMissingValueHandler(void (*handler)(const Status&)) { missing_value_handler = handler; }
+
+void FailWithoutValue(const Status& failure) {
+  if (const auto handler = missing_value_handler.load()) handler(failure);
+  KEEL_CHECK(false) << "no value in a Result: " << failure.ToString();
+  std::abort();
 }
 
 Status Cancelled(std::string message) { return {Code::kCancelled, std::move(message)}; }

@@ -58,8 +58,9 @@ class [[nodiscard]] Status {
 
   [[nodiscard]] bool ok() const { return failure_ == nullptr; }
   [[nodiscard]] Code code() const { return ok() ? Code::kOk : failure_->code; }
-  // The view is valid until this Status is destroyed or assigned to; it is empty when OK.
-  [[nodiscard]] std::string_view message() const;
+  // It is empty when OK. A temporary Status returns a copy, so that no variable outlives the text.
+  [[nodiscard]] const std::string& message() const&;
+  [[nodiscard]] std::string message() const&& { return message(); }
   // Returns the fields of an error that crosses the API, or null. Comparisons ignore them.
   [[nodiscard]] const ErrorDetails* details() const {
     return ok() ? nullptr : failure_->details.get();
@@ -120,6 +121,11 @@ class [[nodiscard]] Status {
 // "<context>: <text of the error>". Full disks and quotas are RESOURCE_EXHAUSTED, missing files are
 // NOT_FOUND, and errors that fit no other code are INTERNAL.
 [[nodiscard, gnu::cold]] Status ErrnoStatus(int error_number, std::string_view context);
+
+// A Result calls this when a program takes the value of a failure. It calls the handler, which
+// libkeel sets to throw keel::Error. Without one, as in keeld, it stops the process.
+[[noreturn, gnu::cold]] void FailWithoutValue(const Status& failure);
+void SetMissingValueHandler(void (*handler)(const Status&));
 
 }  // namespace keel
 

@@ -41,6 +41,12 @@ bool IsTooLarge(const Status& status) {
          HasReason(status, ApiError::kMessageTooLarge);
 }
 
+// Every program that has a client links this file.
+[[maybe_unused]] const bool kThrowsForMissingValues = [] {
+  SetMissingValueHandler([](const Status& failure) { throw Error(failure); });
+  return true;
+}();
+
 bool IsOutOfBounds(const Status& status) { return HasReason(status, ApiError::kOutOfBounds); }
 
 bool IsOutOfBounds(const Status& status, std::string_view key) {

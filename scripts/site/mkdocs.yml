@@ -102,6 +102,7 @@ nav:
       - The Raft core: raft/README.md
       - Setting up a cluster: docs/design/cluster_setup.md
       - Recovery: docs/design/recovery.md
+      - The C++ SDK: docs/design/sdk.md
       - Failover: docs/design/failover.md
       - Tables and queues: docs/design/tables.md
       - Transactions: docs/design/transactions.md

@@ -52,13 +52,12 @@ std::function<Operation(Done<Status>)> Election::PlanProclaim(std::string value)
   };
 }
 
-Operation Elections::StartLeader(std::string request,
-                                 Done<Result<std::optional<KeyValue>>> done) const {
+Operation Elections::StartLeader(std::string request, Done<Result<Optional<KeyValue>>> done) const {
   v3electionpb::LeaderRequest to;
   to.set_name(view_.prefix + QueueName(request, view_.core->options().etcd_locks));
   // The server reports "nobody is elected" as an error; the caller gets an empty result.
-  Done<Result<std::optional<KeyValue>>> then =
-      [queue = to.name(), done = std::move(done)](Result<std::optional<KeyValue>> answer) mutable {
+  Done<Result<Optional<KeyValue>>> then =
+      [queue = to.name(), done = std::move(done)](Result<Optional<KeyValue>> answer) mutable {
         const bool has_no_leader = HasReason(answer.status(), ApiError::kElectionNoLeader);
         if (has_no_leader) return done(std::optional<KeyValue>());
         if (!answer.ok()) return done(ExplainQueueDenial(answer.status(), queue));
@@ -67,7 +66,7 @@ Operation Elections::StartLeader(std::string request,
   return StartCall<v3electionpb::LeaderResponse>(
       view_, kLeader, ForElections(), to, std::move(then),
       [prefix = view_.prefix](v3electionpb::LeaderResponse* response) {
-        return Result<std::optional<KeyValue>>(
+        return Result<Optional<KeyValue>>(
             std::optional<KeyValue>(ToKeyValue(prefix, response->mutable_kv())));
       });
 }

@@ -91,7 +91,7 @@ Kv Kv::WithNote(std::string_view note) const {
   return copy;
 }
 
-Operation Kv::StartGet(std::string key, Done<Result<std::optional<KeyValue>>> done) const {
+Operation Kv::StartGet(std::string key, Done<Result<Optional<KeyValue>>> done) const {
   return StartGet(GetRequest(KeyRange::One(std::move(key))),
                   [done = std::move(done)](Result<GetResult> answer) mutable {
                     if (!answer.ok()) return done(answer.status());
@@ -114,6 +114,17 @@ Operation Kv::StartGet(GetRequest request, Done<Result<GetResult>> done) const {
       std::move(done), [prefix = view_.prefix](etcdserverpb::RangeResponse* response) {
         return Result<GetResult>(Decode(prefix, response));
       });
+}
+
+Result<PutRequest> Kv::PlanPut(std::string key, Result<std::string> value, PutOptions options) {
+  if (!value.ok()) return internal::NameKeyIn(value.status(), key);
+  return PutRequest(std::move(key), std::move(*value), options);
+}
+
+Operation Kv::StartPutEncoded(Result<PutRequest> request, Done<Result<PutResult>> done) const {
+  if (request.ok()) return StartPut(std::move(*request), std::move(done));
+  done(request.status());
+  return {};
 }
 
 Operation Kv::StartPut(PutRequest request, Done<Result<PutResult>> done) const {

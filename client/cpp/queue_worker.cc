@@ -58,7 +58,7 @@ class WorkerSlot final : public Steps {
     if (is_cancelled()) return End();
     const ClaimRequest request{.queue = work().queue,
                                .options = {.duration = work().options.claim, .timeout = timeout}};
-    running_ = work().kv.StartClaim(request, Then([this](Result<std::optional<StoredTask>> task) {
+    running_ = work().kv.StartClaim(request, Then([this](Result<Optional<StoredTask>> task) {
                                       if (!task.ok()) return OnFailedClaim(task.status());
                                       worker_->reported.clear();
                                       task->has_value() ? Run(std::move(**task)) : Begin();

@@ -126,7 +126,7 @@ class TableCreation final : public Steps {
 // that each one has a time limit.
 class ClaimRounds final : public Steps {
  public:
-  using Answer = Result<std::optional<StoredTask>>;
+  using Answer = Result<Optional<StoredTask>>;
 
   ClaimRounds(View view, const ClaimRequest& request, Done<Answer> done)
       : Steps(view.core),
@@ -210,7 +210,7 @@ Operation Kv::StartDropIndex(DropIndexRequest request, Done<Status> done) const 
                     [done = std::move(done)](const auto& reply) mutable { done(reply.status()); });
 }
 
-Operation Kv::StartClaim(ClaimRequest request, Done<Result<std::optional<StoredTask>>> done) const {
+Operation Kv::StartClaim(ClaimRequest request, Done<Result<Optional<StoredTask>>> done) const {
   return std::make_shared<ClaimRounds>(view_, request, std::move(done))->Start();
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/bytes.h"
 #include "base/numbers.h"
 #include "base/text.h"
 
@@ -28,28 +29,39 @@ void KeepFirstError(Status* first, Status next) {
 
 // ---- ids ----
 
-int64_t internal::KeyPartToNumber(std::string_view key_part) {
+std::optional<int64_t> internal::KeyPartToNumber(std::string_view key_part) {
   // KeyPart writes a negative number as its two's complement, so that it sorts correctly.
   if (key_part.size() > kNumberDigits && key_part.front() == '-') {
-    return static_cast<int64_t>(ParseNumber<uint64_t>(key_part.substr(1)).value_or(0));
+    return ParseNumber<uint64_t>(key_part.substr(1));
   }
-  return ParseNumber<int64_t>(key_part).value_or(0);
+  return ParseNumber<int64_t>(key_part);
 }
 
 std::string internal::KeyPartToId(std::string_view key_part) {
-  const int64_t number = KeyPartToNumber(key_part);
+  const int64_t number = KeyPartToNumber(key_part).value_or(-1);
   if (number >= 0 && KeyPart(number).text() == key_part) return std::to_string(number);
   return (IsNumberAfterEqualSigns(key_part) ? "=" : "") + std::string(key_part);
 }
 
 std::string internal::IdToKeyPart(std::string_view id) {
-  if (IsCanonicalNumber(id)) return KeyPart(KeyPartToNumber(id)).text();
+  if (IsCanonicalNumber(id)) return KeyPart(KeyPartToNumber(id).value_or(0)).text();
   return std::string(id.substr(IsNumberAfterEqualSigns(id) ? 1 : 0));
 }
 
+int64_t internal::RequireNumber(std::optional<int64_t> number, std::string_view id) {
+  if (number.has_value()) return *number;
+  throw Error(FailedPrecondition("the id " + QuoteValue(id) +
+                                 " is no number below 2^63: use the id instead of number()"));
+}
+
+bool RowId::is_number() const {
+  return reference_ ||
+         KeyPart(internal::KeyPartToNumber(key_part_).value_or(0)).text() == key_part_;
+}
+
 int64_t RowId::number() const {
-  const int64_t parsed = internal::KeyPartToNumber(key_part());
-  return KeyPart(parsed).text() == key_part() ? parsed : 0;
+  return internal::RequireNumber(is_number() ? internal::KeyPartToNumber(key_part()) : std::nullopt,
+                                 text());
 }
 
 std::string RowId::key_part() const {
@@ -62,7 +74,7 @@ namespace internal {
 
 Status CheckFieldNames(const std::vector<std::string>& names) {
   if (std::ranges::none_of(names, &std::string::empty)) return {};
-  return InvalidArgument("a field has no name: list each member that you use in KEEL_JSON");
+  return InvalidArgument("a field has no name: use only the members that KEEL_JSON stores");
 }
 
 Status FieldValues::Set(const std::string& name, JsonSource value) {
@@ -175,8 +187,11 @@ std::vector<StoredRow> TableCalls::RowsOf(const QueryResult& answer,
 
 Status TableCalls::NameRowIn(const Status& error, const RowId& id) const {
   const bool is_new = id.reference() && id.reference()->is_pending();
-  return error.WithContext((is_new ? "a new row" : "the row '" + id.text() + "'") +
-                           " of the table '" + name_ + "'");
+  ErrorDetails details = DetailsOf(error);
+  if (!is_new) details.key = name_ + "/" + id.key_part();
+  return WithDetails(error, std::move(details))
+      .WithContext((is_new ? "a new row" : "the row '" + id.text() + "'") + " of the table '" +
+                   name_ + "'");
 }
 
 // ---- writes ----

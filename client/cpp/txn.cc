@@ -58,19 +58,25 @@ Compared<uint64_t> CountOf(KeyRange range) {
 Compare Exists(std::string key) { return VersionOf(std::move(key)) > 0; }
 Compare Missing(std::string key) { return VersionOf(std::move(key)) == 0; }
 
-const GetResult& TxnResult::Get(size_t step) const { return AnswerOrEmpty<GetResult>(*this, step); }
-const PutResult& TxnResult::Put(size_t step) const { return AnswerOrEmpty<PutResult>(*this, step); }
-const DeleteResult& TxnResult::Delete(size_t step) const {
+const GetResult& TxnResult::Get(size_t step) const& {
+  return AnswerOrEmpty<GetResult>(*this, step);
+}
+const PutResult& TxnResult::Put(size_t step) const& {
+  return AnswerOrEmpty<PutResult>(*this, step);
+}
+const DeleteResult& TxnResult::Delete(size_t step) const& {
   return AnswerOrEmpty<DeleteResult>(*this, step);
 }
-const AddResult& TxnResult::Add(size_t step) const { return AnswerOrEmpty<AddResult>(*this, step); }
-const InsertResult& TxnResult::Insert(size_t step) const {
+const AddResult& TxnResult::Add(size_t step) const& {
+  return AnswerOrEmpty<AddResult>(*this, step);
+}
+const InsertResult& TxnResult::Insert(size_t step) const& {
   return AnswerOrEmpty<InsertResult>(*this, step);
 }
-const UpdateResult& TxnResult::Update(size_t step) const {
+const UpdateResult& TxnResult::Update(size_t step) const& {
   return AnswerOrEmpty<UpdateResult>(*this, step);
 }
-const QueryResult& TxnResult::Query(size_t step) const {
+const QueryResult& TxnResult::Query(size_t step) const& {
   return AnswerOrEmpty<QueryResult>(*this, step);
 }
 

@@ -56,6 +56,11 @@ bool IsOutOfBounds(const Status& status, std::string_view key) {
   return details.is_key_cut ? key.starts_with(details.key) : key == details.key;
 }
 
+void internal::ThrowNoValue() {
+  throw Error(WithKind(NotFound("the key, row or task does not exist: check has_value() first"),
+                       ErrorKind::kNotFound));
+}
+
 void OrThrow(const Status& status) {
   if (!status.ok()) throw Error(status);
 }

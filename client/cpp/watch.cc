@@ -15,12 +15,12 @@ Watcher::~Watcher() {
 }
 
 Result<WatchBatch> Watcher::Next() {
-  Result<std::optional<WatchBatch>> next = state_->WaitNext(nullptr);
+  Result<Optional<WatchBatch>> next = state_->WaitNext(nullptr);
   KEEL_RETURN_IF_ERROR(next.status());
   return std::move(**next);
 }
 
-Result<std::optional<WatchBatch>> Watcher::NextFor(Milliseconds timeout) {
+Result<Optional<WatchBatch>> Watcher::NextFor(Milliseconds timeout) {
   return state_->WaitNext(&timeout);
 }
 

@@ -13,8 +13,8 @@ int main(int argc, char** argv) try {
   OrThrow(PlaceOrder(client, {.checkout = checkout, .user = "ann", .item = "teapot"}));
   while (true) {
     const auto page = OrThrow(kOrders.Query(client, keel::Where(&Order::checkout, checkout)));
-    if (OrThrow(page.rows.at(0).value).status == "shipped") {
-      std::cout << "order " << page.rows[0].number() << " is shipped\n";
+    if (page.rows.at(0).value.state == State::kShipped) {
+      std::cout << "order " << page.rows[0].id << " is shipped\n";
       return 0;
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(50));

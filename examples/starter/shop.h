@@ -5,13 +5,16 @@
 
 #include <string>
 
+enum class State { kNew, kShipped };
+KEEL_ENUM(State, {kNew, "new"}, {kShipped, "shipped"})
+
 struct Order {
   std::string checkout;  // identifies the customer's request, which may arrive twice
   std::string user;
   std::string item;
-  std::string status = "new";
+  State state = State::kNew;
 };
-KEEL_JSON(Order, checkout, user, item, status)
+KEEL_JSON(Order, checkout, user, item, state)
 
 struct Shipment {
   keel::Reference order;
@@ -33,10 +36,11 @@ inline keel::Status PlaceOrder(const keel::Kv& kv, const Order& order) {
   const keel::Status status = Transact(kv, [&](keel::Transaction& txn) {
     kShipping.Enqueue(txn, {.order = kOrders.Insert(txn, order)});
   });
-  return ErrorKindOf(status) == keel::ErrorKind::kAlreadyExists ? keel::Status() : status;
+  // A duplicate in any other unique index is an error.
+  return DetailsOf(status).index == "checkout" ? keel::Status() : status;
 }
 
 // The transaction also finishes the task, so each order is shipped once.
 inline void Ship(const keel::ClaimedTask<Shipment>& task, keel::Transaction& txn) {
-  kOrders.Update(txn, task.body.order, keel::Set(&Order::status, "shipped"));
+  kOrders.Update(txn, task.body.order, keel::Set(&Order::state, State::kShipped));
 }

@@ -17,3 +17,11 @@ TEST_F(ShopTest, ACustomerWhoTriesAgainGetsOneOrder) {
   OrThrow(PlaceOrder(client, order));
   EXPECT_EQ(OrThrow(kOrders.Count(client, keel::Where(&Order::user, "ann"))), 1);
 }
+
+TEST_F(ShopTest, AnotherDuplicateIsAnError) {
+  const keel::Client& client = Connect();
+  CreateTables(client);
+  OrThrow(keel::Table<Order>(kOrders.name(), {keel::UniqueIndexOn(&Order::item)}).Create(client));
+  OrThrow(PlaceOrder(client, {.checkout = "c1", .user = "bob", .item = "cup"}));
+  EXPECT_FALSE(PlaceOrder(client, {.checkout = "c2", .user = "ann", .item = "cup"}).ok());
+}

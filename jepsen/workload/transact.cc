@@ -39,10 +39,10 @@ Status RunListPart(keel::Transaction& txn, Value* part) {
     list->push_back(added.element);
     if (!is_read) txn.Put(key, *list);
   } else if (is_read) {
-    KEEL_ASSIGN_OR_RETURN(auto page, ListsTable().Query(txn, Where(&ListRow::list, added.list)));
-    for (const auto& row : page.rows) {
-      elements.push_back(row.value.ok() ? Value::Integer(row.value->element) : Value::Nil());
-    }
+    KEEL_ASSIGN_OR_RETURN(auto page,
+                          ListsTable().Query(txn, Where(&ListRow::list, added.list).SkipUnfit()));
+    for (const auto& row : page.rows) elements.push_back(Value::Integer(row.value.element));
+    elements.insert(elements.end(), page.unfit.size(), Value::Nil());
   } else {
     ListsTable().Insert(txn, added);
   }

@@ -368,7 +368,7 @@ void Watcher::State::CancelOperation() {
   End(Cancelled("cancelling Next() has ended the watch: for a timeout, use NextFor()"));
 }
 
-Result<std::optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {
+Result<Optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeout) {
   KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*core_));
   const MutexLock lock(&mutex_);
   if (timeout == nullptr) {

@@ -35,7 +35,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   void RequestProgress();
   [[nodiscard]] Operation StartNext(std::optional<Milliseconds> timeout, Done<MaybeBatch> done);
   void CancelOperation() override;
-  [[nodiscard]] Result<std::optional<WatchBatch>> WaitNext(const Milliseconds* timeout);
+  [[nodiscard]] Result<Optional<WatchBatch>> WaitNext(const Milliseconds* timeout);
   // Waits until the watch is created.
   Operation StartWait(Milliseconds timeout, Done<Status> done);
 

@@ -270,8 +270,8 @@ Resolver& Resolver::operator=(Resolver&& other) noexcept {
 Resolver::~Resolver() { Close(); }
 
 std::vector<ServiceInstance> Resolver::instances() const { return state_->instances(); }
-std::optional<ServiceInstance> Resolver::Pick() const { return state_->Pick(/*by_weight=*/true); }
-std::optional<ServiceInstance> Resolver::PickRoundRobin() const {
+Optional<ServiceInstance> Resolver::Pick() const { return state_->Pick(/*by_weight=*/true); }
+Optional<ServiceInstance> Resolver::PickRoundRobin() const {
   return state_->Pick(/*by_weight=*/false);
 }
 bool Resolver::is_stale() const { return state_->is_stale(); }

@@ -120,7 +120,7 @@ Json ToPage(const keel::Result<keel::RowPage<Json>>& page) {
   }
   OrThrow(page.status());
   Json reply = {{"items", Json::array()}};
-  for (const auto& row : page->rows) reply["items"].push_back(OrThrow(row.value));
+  for (const auto& row : page->rows) reply["items"].push_back(row.value);
   if (!page->cursor.empty()) reply["next"] = page->cursor;
   return reply;
 }

@@ -41,7 +41,7 @@ Async<Json> ListDeadLetters(Transaction& txn) {
     for (const keel::TableRow<Json>& task : dead) {
       letters.push_back({{"id", IdOfTask(*queue, task)},
                          {"queue", LabelOf(*queue)},
-                         {"error", OrThrow(task.value).value("error", "")}});
+                         {"error", task.value.value("error", "")}});
     }
   }
   co_return letters;

@@ -26,7 +26,7 @@ Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
   Json reply = Json::object();
   for (const auto& row : items.rows) {
     const std::string id = row.id.text();
-    const Item item = OrThrow(row.value);
+    const Item& item = row.value;
     reply[id] = item;
     reply[id]["available"] = std::max<int64_t>(0, item.supplied - taken[id]);
   }

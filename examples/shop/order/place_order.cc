@@ -17,7 +17,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   const auto same = keel::Where(&Order::user, order.user).Where(&Order::request, order.request);
   const auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
   if (!earlier.rows.empty()) {
-    Order first = OrThrow(earlier.rows.front().value);
+    Order first = earlier.rows.front().value;
     if (first.items != order.items) {
       throw Error(422, "key_reused",
                   "this Idempotency-Key belongs to another order: use a new one");

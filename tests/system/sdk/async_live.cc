@@ -103,7 +103,7 @@ TEST_F(Tokens, ADeferredOperationOwnsItsArguments) {
       Table<Tally>("tallies").Query(kv_.WithNote("later"), Query<Tally>().Limit(1), asio::deferred);
   EXPECT_EQ(tallies_.Get(kv_, 1).value()->count, 0);
   EXPECT_TRUE(std::move(modify)(asio::use_future).get().ok());
-  EXPECT_EQ(std::move(query)(asio::use_future).get()->rows.at(0).value->count, 5);
+  EXPECT_EQ(std::move(query)(asio::use_future).get()->rows.at(0).value.count, 5);
 }
 
 TEST_F(Tokens, ACancelledWaitForALockLeavesItsQueue) {

@@ -21,9 +21,12 @@ using boost::asio::use_awaitable;
 struct Address { std::string city; };
 KEEL_JSON(Address, city)
 enum class Haste { kLow, kHigh };
-template <class Json> void to_json(Json& json, Haste haste);
-struct Order { std::string user; int cents = 0; bool is_paid = false; double weight = 0; Address address; std::vector<Address> stops; Haste haste; };
-KEEL_JSON(Order, user, cents, is_paid, weight, address, stops)
+KEEL_ENUM(Haste, {kLow, "low"}, {kHigh, "high"})
+enum class Undeclared { kOnly };
+template <class Json> void to_json(Json& json, Undeclared value);
+struct Order { std::string user; int cents = 0; bool is_paid = false; double weight = 0; Address address; std::vector<Address> stops; Haste haste;
+               std::chrono::sys_seconds placed; std::vector<std::byte> hash; };
+KEEL_JSON(Order, user, cents, is_paid, weight, address, stops, haste, placed, hash)
 struct Task {};
 extern const Task is_not_ambiguous;
 struct Unlisted { int number = 0; };
@@ -40,6 +43,11 @@ WRONG_FIELDS = {
     "(void)Set(&Order::user, nullptr)": WRONG_TYPE,
     "(void)Set(&Order::cents, Reference(1))": WRONG_TYPE,
     "(void)OrderBy(&Order::haste)": "sorted alphabetically",
+    "(void)OrderBy(&Order::hash)": "sorted alphabetically",
+    "(void)Where(&Order::placed, 1700000000)": WRONG_TYPE,
+    "(void)Set(&Order::placed, std::chrono::system_clock::now())": WRONG_TYPE,
+    '(void)kv.Put("k", Undeclared::kOnly)': "KEEL_ENUM",
+    '(void)kv.Put("k", std::chrono::steady_clock::now())': "system_clock",
     "(void)Add(&Order::user, 1)": "needs an integer field",
     "(void)IndexOn(&Order::weight)": "can be indexed",
     '(void)Where(&Order::user, "ann").OrderBy(&Address::city)': OTHER_ROW,
@@ -51,7 +59,17 @@ WRONG_FIELDS = {
     "(void)orders.Modify(kv, 1, [](auto order) { order.cents = 1; })": "changes only a copy",
     "(void)Transact(kv, [](Transaction&) -> boost::asio::awaitable<void> { co_return; })": "pass a completion token",
 }
+WRONG_TYPES = {
+    "struct Cart { std::string user; int cents = 0; }; KEEL_JSON(Cart, user)": "must list each member",
+    "struct Cart { int a; std::optional<std::string> b; }; KEEL_JSON(Cart, a)": "must list each member",
+    "struct Cart { int a, b; }; KEEL_JSON(Cart, a, KEEL_NOT_STORED(a))": "must list each member once",
+    "struct Cart : Address { int zip; }; KEEL_JSON(Cart, zip)": "must list each member",
+    "struct Cart { Cart(); int a; }; KEEL_JSON(Cart, a)": "KEEL_JSON_UNCHECKED",
+    'KEEL_ENUM(Undeclared, {kOnly, "a"}, {kOnly, "a"})': "repeats a name",
+}
 UNSAFE = {
+    'PutRequest("stock", 0)': "deleted function",
+    '(void)(ValueOf("stock") > 0)': "deleted function",
     "Kv dangling = Client()": "deleted function",
     '(void)co_await kv.List(KeyRange::All()).Next(use_awaitable)': "rvalue|discards qualifiers",
     '(void)co_await Watcher(kv, {.range = KeyRange::All()}).Next(use_awaitable)': "rvalue|discards qualifiers",
@@ -66,6 +84,8 @@ TEMPORARIES = (
     '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, kOrThrow)',
     '(void)co_await parcels.Enqueue(kv, {"Oslo"}, use_awaitable)',
     '(void)co_await orders.Update(kv, 1, Set(&Order::address, {"Oslo"}), use_awaitable)',
+    '(void)co_await orders.UpdateAndGet(kv, 1, Set(&Order::address, {"Oslo"}).Add(&Order::cents, 1), use_awaitable)',
+    '(void)co_await kv.Put("k", Address{"Oslo"}, use_awaitable)',
     '(void)co_await orders.Update(kv, 1, Set(&Order::stops, std::vector<Address>(2, {"Oslo"})), use_awaitable)',
     "(void)co_await orders.Modify(kv, 1, [text](Order& order) { order.user = text; }, use_awaitable)",
     '(void)co_await Transact(kv, [text](Transaction& inner) { inner.Put("k", text); }, use_awaitable)',
@@ -82,8 +102,8 @@ def errors_of(tmp_path_factory):
     compiler = ["g++", "-std=c++20", f"-I{ROOT}", f"-I{ROOT}/client/cpp/include"]
     subprocess.run([*compiler, header], check=True)
 
-    def compile_case(statement):
-        source = f"boost::asio::awaitable<void> Case(Kv kv, Transaction& txn, std::string text) {{ {statement}; co_return; }}"
+    def compile_case(statement="", declaration=""):
+        source = f"{declaration}\nboost::asio::awaitable<void> Case(Kv kv, Transaction& txn, std::string text) {{ {statement}; co_return; }}"
         done = subprocess.run([*compiler, "-fsyntax-only", "-include", header, "-xc++", "-"], input=source, capture_output=True, text=True, check=False)
         return re.findall(r"error: (.*)", done.stderr), done.stderr
     return compile_case
@@ -93,6 +113,21 @@ def errors_of(tmp_path_factory):
 def test_a_wrong_field_is_one_short_error(errors_of, statement):
     errors, output = errors_of(statement)
     assert len(errors) == 1 and re.search(WRONG_FIELDS[statement], errors[0]) and output.count("\n") < 25, output
+
+
+@pytest.mark.parametrize("declaration", WRONG_TYPES)
+def test_a_type_that_would_lose_data_is_one_short_error(errors_of, declaration):
+    errors, output = errors_of(declaration=declaration)
+    assert len(errors) == 1 and re.search(WRONG_TYPES[declaration], errors[0]) and output.count("\n") < 25, output
+
+
+def test_a_temporary_value_of_set_compiles_unless_it_is_beside_a_token(errors_of):
+    errors, output = errors_of("""std::vector<Address> stops;
+        OrThrow(orders.Update(kv, 1, Set(&Order::stops, std::move(stops))));
+        orders.Update(txn, 1, Set(&Order::address, {"Oslo"}));
+        auto named = Set(&Order::address, {"Oslo"});
+        (void)co_await orders.Update(kv, 1, named, use_awaitable)""")
+    assert not errors, output
 
 
 @pytest.mark.parametrize("statement", UNSAFE)

@@ -52,7 +52,7 @@ TEST_F(Live, PutsGetsAndDeletesKeys) {
   const Result<PutResult> put = kv.Put("a", "1");
   ASSERT_TRUE(put.ok()) << put.status();
   EXPECT_GT(put->header.revision.value(), 1U);
-  Result<std::optional<KeyValue>> found = kv.Get("a");
+  Result<Optional<KeyValue>> found = kv.Get("a");
   ASSERT_TRUE(found.ok()) << found.status();
   ASSERT_TRUE(found->has_value());
   EXPECT_EQ((*found)->key, "a");
@@ -82,7 +82,7 @@ TEST_F(Live, AWriteWithATooLargeReplyIsReportedAsUnknown) {
   const Status status = kv.Put("a", "new", {.previous = true}).status();
   EXPECT_EQ(status.code(), Code::kResourceExhausted);
   EXPECT_TRUE(IsOutcomeUnknown(status)) << status;
-  const Result<std::optional<KeyValue>> found = kv.Get("a");
+  const Result<Optional<KeyValue>> found = kv.Get("a");
   ASSERT_TRUE(found.ok() && found->has_value()) << found.status();
   EXPECT_EQ((*found)->value, "new");
 }
@@ -176,7 +176,7 @@ TEST_F(Live, AWatchReceivesEveryChangeInOrder) {
   EXPECT_EQ(events[1].kv.value, "2");
   EXPECT_EQ(events[1].previous->value, "1");
   EXPECT_EQ(events[2].kind, Event::Kind::kDelete);
-  const Result<std::optional<WatchBatch>> quiet = watcher.NextFor(Milliseconds(50));
+  const Result<Optional<WatchBatch>> quiet = watcher.NextFor(Milliseconds(50));
   ASSERT_TRUE(quiet.ok());
   EXPECT_FALSE(quiet->has_value());
   watcher.Cancel();
@@ -219,7 +219,7 @@ TEST_F(Live, DestroyingALeaseDeletesItsKeys) {
   }
   // The destructor revokes the lease but does not wait for the reply, so look until the key is
   // gone.
-  Result<std::optional<KeyValue>> found = kv.Get("mine");
+  Result<Optional<KeyValue>> found = kv.Get("mine");
   while (found.ok() && found->has_value()) {
     Pause();
     found = kv.Get("mine");
@@ -293,7 +293,7 @@ TEST_F(Live, RequestsUnderOneLeaseNeitherShareALockNorReleaseEachOther) {
 
 TEST_F(Live, ElectionsHaveOneLeader) {
   const Elections elections(client_.WithPrefix(prefix_));
-  const Result<std::optional<KeyValue>> no_leader = elections.Leader("primary");
+  const Result<Optional<KeyValue>> no_leader = elections.Leader("primary");
   ASSERT_TRUE(no_leader.ok()) << no_leader.status();
   EXPECT_FALSE(no_leader->has_value());
   const AcquireOptions options{.ttl = kLongTtl};
@@ -381,7 +381,7 @@ TEST_F(Live, EveryReadModeReturnsTheWrittenValue) {
        {ReadMode::kLinearizable, ReadMode::kSerializable, ReadMode::kNearest}) {
     const Kv kv = client_.WithPrefix(prefix_).WithReadMode(mode);
     // A serializable read may not show the write yet.
-    Result<std::optional<KeyValue>> found = kv.Get("a");
+    Result<Optional<KeyValue>> found = kv.Get("a");
     while (found.ok() && !found->has_value()) {
       Pause();
       found = kv.Get("a");

@@ -79,7 +79,7 @@ boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance,
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - began);
     tally->longest_ms = std::max<uint64_t>(tally->longest_ms, static_cast<uint64_t>(took.count()));
     if (acknowledged % 4 != 0) continue;
-    const Result<std::optional<KeyValue>> got = co_await kv.Get(key, use_awaitable);
+    const Result<Optional<KeyValue>> got = co_await kv.Get(key, use_awaitable);
     if (!got.ok()) {
       tally->Fail(got.status());
       co_return;
@@ -119,7 +119,7 @@ bool LoadCoroutines(const LoadOptions& options) {
     all.wrong += tally.wrong;
     all.longest_ms = std::max(all.longest_ms, tally.longest_ms);
     if (all.first_error.empty()) all.first_error = tally.first_error;
-    const Result<std::optional<KeyValue>> last = kv.Get("key" + std::to_string(i));
+    const Result<Optional<KeyValue>> last = kv.Get("key" + std::to_string(i));
     if (!last.ok() || !last->has_value() || (*last)->version != tally.puts) ++all.wrong;
   }
   std::cout << "coroutines: puts=" << all.puts << " gets=" << all.gets << " errors=" << all.errors

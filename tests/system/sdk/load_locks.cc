@@ -34,7 +34,7 @@ void Increment(const Client* client, Clock::time_point end, Counts* counts) {
       std::cerr << lock.status() << "\n";
       return;
     }
-    const Result<std::optional<KeyValue>> now = kv.Get("number");
+    const Result<Optional<KeyValue>> now = kv.Get("number");
     if (!now.ok()) {
       ++counts->errors;
       continue;
@@ -64,7 +64,7 @@ bool LoadLocks(const LoadOptions& options) {
   }
   for (std::thread& thread : threads) thread.join();
   uint64_t number = 0;
-  const Result<std::optional<KeyValue>> last = clients[0]->WithPrefix("locks/").Get("number");
+  const Result<Optional<KeyValue>> last = clients[0]->WithPrefix("locks/").Get("number");
   if (last.ok() && last->has_value()) number = std::stoull((*last)->value);
   std::cout << "locks: number=" << number << " held=" << counts.held << " lost=" << counts.lost
             << " errors=" << counts.errors << std::endl;

@@ -70,7 +70,7 @@ bool LoadOnce(const LoadOptions& options) {
     std::unique_lock lock(answers.mutex);
     answers.changed.wait(lock, [&] { return answers.in_flight == 0; });
     lock.unlock();
-    const Result<std::optional<KeyValue>> last = kv.Get("key");
+    const Result<Optional<KeyValue>> last = kv.Get("key");
     if (last.ok() && last->has_value()) version = (*last)->version;
   }
   std::cout << "once: puts=" << options.count << " version=" << version

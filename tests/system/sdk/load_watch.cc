@@ -74,7 +74,7 @@ bool LoadWatch(const LoadOptions& options) {
   Status failure;
   uint64_t compactions = 0;
   while (checker.events < options.count) {
-    Result<std::optional<WatchBatch>> batch = watcher.NextFor(std::chrono::minutes(10));
+    Result<Optional<WatchBatch>> batch = watcher.NextFor(std::chrono::minutes(10));
     if (!batch.ok() || !batch->has_value()) {
       failure = batch.ok() ? DeadlineExceeded("no event for ten minutes") : batch.status();
       break;
@@ -88,7 +88,7 @@ bool LoadWatch(const LoadOptions& options) {
   }
   writer.join();
   // After the last change, no further event may arrive.
-  Result<std::optional<WatchBatch>> extra = watcher.NextFor(Milliseconds(200));
+  Result<Optional<WatchBatch>> extra = watcher.NextFor(Milliseconds(200));
   if (extra.ok() && extra->has_value()) checker.wrong += (*extra)->events.size();
   std::cout << "watch: events=" << checker.events << " wrong=" << checker.wrong
             << " reconnects=" << watcher.reconnects() << " compactions=" << compactions

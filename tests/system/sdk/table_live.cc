@@ -31,7 +31,7 @@ struct Purchase {
   std::optional<Reference> gift_of;
   int unlisted = 0;
 };
-KEEL_JSON(Purchase, user, cents, address, code, gift_of)
+KEEL_JSON(Purchase, user, cents, address, code, gift_of, KEEL_NOT_STORED(unlisted))
 struct Parcel {
   Reference order;
 };
@@ -220,14 +220,14 @@ TEST_F(Tables, APendingInsertHasItsReferenceAsItsId) {
   ASSERT_EQ(gifts.rows.size(), 1U);
   EXPECT_TRUE(gifts.rows[0].id.reference() == gift);
   EXPECT_TRUE(gifts.rows[0].references == (References{{"gift_of", order}}));
-  EXPECT_TRUE(gifts.rows[0].value->gift_of == order);
+  EXPECT_TRUE(gifts.rows[0].value.gift_of == order);
   // A reader must not take the unknown number for 0.
   EXPECT_EQ(Table<Account>("orders").Get(txn, gift).status().code(), Code::kFailedPrecondition);
   EXPECT_EQ(untyped_.Get(txn, gift).status().code(), Code::kFailedPrecondition);
   const TableRow<nlohmann::json> found =
       untyped_.Query(txn, Where("gift_of", order)).value().rows.at(0);
-  EXPECT_EQ(found.value.status().code(), Code::kFailedPrecondition);
-  EXPECT_EQ(found.value_with_zeros.value()["user"], "bob");
+  EXPECT_EQ(found.value["gift_of"], "pending");
+  EXPECT_TRUE(found.references.at("gift_of") == order);
   // This takes the number that the previews have used, which is no conflict.
   ASSERT_EQ(orders_.Insert(kv_, {"dee"}).value(), 1);
   ASSERT_EQ(txn.Commit(), Status());
@@ -242,9 +242,9 @@ TEST_F(Tables, AReadOfSomeFieldsConflictsOnlyWithTheirChange) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann", 5}).ok());
   const auto commit_after = [&](const RowUpdate<Purchase>& other) {
     Transaction txn(kv_);
-    const Purchase row = *orders_.GetRow(txn, 1, Select(&Purchase::user)).value().value().value;
+    const Purchase row = orders_.GetRow(txn, 1, Select(&Purchase::user)).value().value().value;
     EXPECT_EQ(row.user + std::to_string(row.cents), "ann0");
-    EXPECT_EQ(untyped_.Query(txn, Query<Untyped>().Select("user"))->rows.at(0).value->size(), 1U);
+    EXPECT_EQ(untyped_.Query(txn, Query<Untyped>().Select("user"))->rows.at(0).value.size(), 1U);
     EXPECT_EQ(orders_.Update(kv_, 1, other), Status());
     txn.Put("done", 1);
     return txn.Commit().code();
@@ -289,7 +289,7 @@ TEST_F(Tables, OtherMistakesInFieldsAreRefusedBeforeTheyAreSent) {
         query(Where(unlisted, 1)), query(OrderBy(unlisted)),
         query(Query<Purchase>().Select(unlisted)),
         none.GetRow(kv_, 1, Select(unlisted)).status()}) {
-    EXPECT_TRUE(status.message().ends_with("list each member that you use in KEEL_JSON")) << status;
+    EXPECT_TRUE(status.message().ends_with("the members that KEEL_JSON stores")) << status;
   }
   for (const Status& status :
        {update(Set(&Purchase::cents, UINT64_MAX)), update(Set(&Purchase::user, "\xff")),
@@ -332,20 +332,6 @@ TEST_F(Tables, ModifyCanSetAndClearAReferenceToANewRow) {
   EXPECT_EQ(Stored("orders", 2)["gift_of"], nullptr);
 }
 
-TEST_F(Tables, ARowThatDoesNotFitFailsAloneAndCanBeRepaired) {
-  for (int i = 0; i < 2; ++i) ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
-  ASSERT_EQ(untyped_.Update(kv_, 1, Set("address", 3)), Status());
-  const RowPage<Purchase> page = orders_.Query(kv_, Where(&Purchase::user, "ann")).value();
-  ASSERT_EQ(page.rows.size(), 2U);
-  const Status error = page.rows[0].value.status();
-  EXPECT_TRUE(error.message().starts_with("the row '1' of the table 'orders'")) << error;
-  EXPECT_EQ(orders_.Get(kv_, 1).status(), error);
-  EXPECT_TRUE(page.rows[1].value.ok());
-  const Address oslo{"Oslo"};
-  EXPECT_EQ(orders_.Update(kv_, page.rows[0].id, Set(&Purchase::address, oslo)), Status());
-  EXPECT_EQ(orders_.Get(kv_, 1).value().value().address.city, "Oslo");
-}
-
 TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
   ASSERT_TRUE(orders_.Insert(kv_, {PadNumber(1)}).ok());
   for (const std::string key : {"042", "1", "9223372036854775808", "=1", "=x"}) {
@@ -354,10 +340,10 @@ TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
   std::string ids;
   const RowPage<Purchase> page = orders_.Query(kv_, {}).value();
   for (const TableRow<Purchase>& row : page.rows) {
-    ids += row.id.text() + ":" + std::to_string(row.number()) + " ";
-    EXPECT_EQ(orders_.Get(kv_, row.id.text()).value().value().user, row.value->user);
+    ids += row.id.text() + ":" + (row.id.is_number() ? std::to_string(row.number()) : "") + " ";
+    EXPECT_EQ(orders_.Get(kv_, row.id.text()).value().value().user, row.value.user);
   }
-  EXPECT_EQ(ids, "1:1 042:0 =1:0 9223372036854775808:0 ==1:0 =x:0 ");
+  EXPECT_EQ(ids, "1:1 042: =1: 9223372036854775808: ==1: =x: ");
   EXPECT_EQ(RowId(RowId(-7).text()).number(), -7);
 }
 

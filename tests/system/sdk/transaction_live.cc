@@ -27,7 +27,8 @@ template <class T>
 std::string IdsOf(const Result<std::vector<Row<T>>>& rows) {
   if (!rows.ok()) return rows.status().ToString();
   std::string ids;
-  for (const Row<T>& row : *rows) ids += row.number() != 0 ? std::to_string(row.number()) : row.id;
+  for (const Row<T>& row : *rows)
+    ids += row.id.size() >= kNumberDigits ? std::to_string(row.number()) : row.id;
   return ids;
 }
 

@@ -75,7 +75,7 @@ template <class Token>
 struct AsioFor {
   static_assert(HasAsio<Token>,
                 "the last argument is taken as a completion token: for that, include "
-                "<keel/asio.h>. For typed values, as in Get<int>(), use a Transaction");
+                "<keel/asio.h>");
   using Calls = AsioCalls<Token>;
 };
 

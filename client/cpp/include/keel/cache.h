@@ -1,7 +1,7 @@
 // Keeps the values below a prefix in memory, until a watch reports that they have changed.
 //
 //   Cache prices(client.WithPrefix("prices/"));
-//   Result<std::optional<int>> cents = prices.Get<int>("teapot");
+//   Result<Optional<int>> cents = prices.Get<int>("teapot");
 //
 // A value is read when it is first needed. It is out of date for as long as the change takes to
 // arrive, which includes any time in which the client is cut off from the cluster. A missing key is
@@ -31,12 +31,12 @@ class Cache {
 
   // Returns nothing if the key does not exist. The key is given without the prefix.
   template <class T = std::string>
-  Result<std::optional<T>> Get(const std::string& key) const {
+  Result<Optional<T>> Get(const std::string& key) const {
     return DecodeFound<T>(key, GetStored(key));
   }
   template <class T = std::string, class Token>
   auto Get(std::string key, Token&& token) const {
-    using Answer = Result<std::optional<T>>;
+    using Answer = Result<Optional<T>>;
     auto start = [state = state_, key = std::move(key)](Done<Answer> done) {
       return StartGet(state, key, [key, done = std::move(done)](const Stored& stored) mutable {
         done(DecodeFound<T>(key, stored));
@@ -54,11 +54,11 @@ class Cache {
   class State;
 
   template <class T>
-  static Result<std::optional<T>> DecodeFound(const std::string& key, const Stored& stored) {
+  static Result<Optional<T>> DecodeFound(const std::string& key, const Stored& stored) {
     KEEL_RETURN_IF_ERROR(stored.status());
-    if (!stored->has_value()) return std::optional<T>();
+    if (!stored->has_value()) return Optional<T>();
     KEEL_ASSIGN_OR_RETURN(T value, internal::DecodeValue<T>(key, **stored));
-    return std::optional<T>(std::in_place, std::move(value));
+    return Optional<T>(std::in_place, std::move(value));
   }
   [[nodiscard]] Stored GetStored(const std::string& key) const;
   static Operation StartGet(const std::shared_ptr<State>& state, const std::string& key,

@@ -1,8 +1,8 @@
 // Codecs turn C++ values into the bytes that Keel stores, and back.
 //
-// Strings are stored as they are, numbers as decimal text, which Add can change, and Protobuf
-// messages in their binary format. Everything else is JSON (keel/fields.h). For another format,
-// specialise Codec:
+// Strings and bytes are stored as they are, numbers as decimal text, which Add can change, and
+// Protobuf messages in their binary format. Everything else is JSON (keel/fields.h). For another
+// format, specialise Codec:
 //
 //   template <>
 //   struct keel::Codec<Point> {
@@ -10,11 +10,13 @@
 //     static keel::Result<Point> Decode(std::string_view bytes);
 //   };
 //
-// A codec reports bad input as an error, and throws nothing. Any thread may call it.
+// A codec reports bad input as an error; an exception from Decode() becomes one. Any thread may
+// call it.
 #pragma once
 
 #include <charconv>
 #include <concepts>
+#include <exception>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -60,9 +62,20 @@ concept ProtobufValue = requires(T message, std::string bytes) {
 
 template <class T>
 Result<T> DecodeValue(std::string_view key, std::string_view bytes) {
-  Result<T> value = Codec<T>::Decode(bytes);
-  if (!value.ok()) return NameKeyIn(value.status(), key);
-  return value;
+  try {
+    Result<T> value = Codec<T>::Decode(bytes);
+    if (!value.ok()) return NameKeyIn(value.status(), key);
+    return value;
+  } catch (const std::exception& error) {
+    // This may be the I/O thread, where stored data must not end the process.
+    return NameKeyIn(FailedPrecondition(error.what()), key);
+  }
+}
+template <class T>
+Result<Optional<T>> DecodeIfFound(const std::optional<KeyValue>& found) {
+  if (!found.has_value()) return std::nullopt;
+  KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(found->key, found->value));
+  return Optional<T>(std::in_place, std::move(value));
 }
 
 }  // namespace internal
@@ -74,6 +87,14 @@ struct Codec<T> {
     static_assert(std::same_as<T, std::string>, "read text as a std::string, which owns it");
     return std::string(bytes);
   }
+};
+
+template <internal::JsonBytes T>
+struct Codec<T> {
+  static Result<std::string> Encode(const T& bytes) {
+    return std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  }
+  static Result<T> Decode(std::string_view bytes) { return internal::CopyBytes<T>(bytes); }
 };
 
 template <internal::NumberValue T>

@@ -68,7 +68,7 @@ class Elections {
 
   // Takes the name of an election. Returns the key and value of the elected client, or nothing if
   // nobody is elected.
-  KEEL_OPERATION(Result<std::optional<KeyValue>>, Leader, std::string);
+  KEEL_OPERATION(Result<Optional<KeyValue>>, Leader, std::string);
 
   // Calls `on_leader` on this thread with the elected client, and again after each change, until
   // `on_leader` returns false. If changes follow each other quickly, it may get only the last one.

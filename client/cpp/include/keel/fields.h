@@ -1,13 +1,8 @@
-// Lists the fields of a struct, so that Keel stores it as JSON and the compiler checks its queries.
+// Converts values to JSON and back, as the macros of keel/schema.h describe their types.
 //
-//   struct User {
-//     std::string name;
-//     std::optional<std::string> email;
-//   };
-//   KEEL_JSON(User, name, email)
-//
-// A field may be a string, a number, a bool, an enum, a Reference, another such struct, or a
-// standard container, optional or tuple of these. keel/json.h adds the types of nlohmann's library.
+// A field may be a string, a number, a bool, an enum, a time, a date, a duration, a vector of
+// bytes, a Reference, another such struct, or a standard container, optional or tuple of these.
+// docs/reference/values.md has their forms. keel/json.h adds the types of nlohmann's library.
 // A reader ignores fields that it does not know and keeps the defaults of missing ones, so that old
 // and new versions of a program work together. It refuses a value that its type would change.
 //
@@ -15,6 +10,7 @@
 // walk a type. Any thread may use them.
 #pragma once
 
+#include <chrono>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
@@ -29,6 +25,8 @@
 
 #include "base/result.h"
 #include "keel/reference.h"
+#include "keel/schema.h"  // IWYU pragma: export
+#include "keel/types.h"
 
 namespace keel::internal {
 
@@ -62,8 +60,9 @@ struct JsonTarget {
 // Takes the text as a string, even if it looks like other JSON.
 [[nodiscard]] Status DecodeAsString(std::string_view text, JsonTarget target);
 
-// This function and the next two classes throw for a value that does not fit. The functions above
-// turn that into a Status.
+// These two functions and the next two classes throw for a value that does not fit. The functions
+// above turn that into a Status.
+[[noreturn]] void RefuseJson(const char* problem);
 void RequireJson(bool condition, const char* problem);
 
 class JsonWriter {
@@ -73,6 +72,11 @@ class JsonWriter {
   void Literal(std::string_view json);
   void String(std::string_view text);
   void Float(long double number);
+  void Bytes(std::string_view bytes);
+  void Duration(std::chrono::duration<long double, std::nano> duration);
+  void Time(std::chrono::duration<long double, std::micro> since_1970);
+  void Date(std::chrono::year_month_day date);
+  void Date(std::chrono::sys_days day);
   void RowNumber(const Reference& reference);
   void Open(char bracket);
   void Close(char bracket);
@@ -99,6 +103,10 @@ class JsonNode {
   [[nodiscard]] uint64_t ToUnsigned(uint64_t max) const;
   [[nodiscard]] double ToFloat(long double max) const;
   [[nodiscard]] std::string ToString() const;
+  [[nodiscard]] std::string ToBytes() const;
+  [[nodiscard]] std::chrono::nanoseconds ToDuration() const;
+  [[nodiscard]] std::chrono::microseconds ToTimeSince1970() const;
+  [[nodiscard]] std::chrono::year_month_day ToDate() const;
   [[nodiscard]] Reference ToReference() const;
   [[nodiscard]] std::string Print() const;
   // Go writes an empty slice or map as null, so these take null as empty.
@@ -122,7 +130,7 @@ struct ForeignJson {
   static_assert(sizeof(T) == 0,
                 "Keel cannot store this type: list its fields with KEEL_JSON after the struct and "
                 "in its namespace, or include <keel/json.h> if nlohmann's library converts it. "
-                "Store a time as an integer or a string");
+                "A time must be one of the system_clock");
   static void Write(const T& value, JsonWriter* out);
   static T Read(const JsonNode& node);
 };
@@ -141,6 +149,8 @@ inline constexpr bool kIsOptional = false;
 template <class T>
 inline constexpr bool kIsOptional<std::optional<T>> = true;
 template <class T>
+inline constexpr bool kIsOptional<Optional<T>> = true;
+template <class T>
 concept Integer = std::integral<T> && !std::same_as<T, bool>;
 template <class T>
 concept Text = std::same_as<T, std::string> || std::same_as<T, std::string_view> ||
@@ -149,7 +159,19 @@ concept Text = std::same_as<T, std::string> || std::same_as<T, std::string_view>
 template <class T>
 concept JsonDocument = requires(T json) { json.is_discarded(); };
 template <class T>
-concept NumberedEnum = std::is_enum_v<T> && !HasToJson<T>;
+concept NumberedEnum = std::is_void_v<decltype(keel_enum(std::type_identity<T>()))>;
+template <class T>
+concept NamedEnum = requires { keel_enum(std::type_identity<T>())[0]; };
+template <class T>
+concept JsonBytes =
+    std::same_as<T, std::vector<std::byte>> || std::same_as<T, std::vector<unsigned char>>;
+template <class T>
+concept JsonDuration = std::same_as<T, std::chrono::duration<typename T::rep, typename T::period>>;
+template <class T>
+concept JsonDate =
+    std::same_as<T, std::chrono::year_month_day> || std::same_as<T, std::chrono::sys_days>;
+template <class T>
+concept JsonTime = std::same_as<T, std::chrono::sys_time<typename T::duration>> && !JsonDate<T>;
 template <class T>
 concept JsonKey = std::same_as<T, std::string> || Integer<T> || std::is_enum_v<T>;
 template <class T>
@@ -185,6 +207,53 @@ JsonTarget TargetIn(std::optional<T>* value) {
           }};
 }
 
+// An enum without a declaration goes here.
+template <class T>
+  requires std::is_enum_v<T>
+struct ForeignJson<T> {
+  static_assert(sizeof(T) == 0,
+                "say how this enum is stored, after it and in its namespace: "
+                "KEEL_ENUM(State, {kNew, \"new\"}, ...) or KEEL_ENUM_AS_NUMBER(State)");
+  static void Write(T value, JsonWriter* out);
+  static T Read(const JsonNode& node);
+};
+
+template <class T>
+std::string_view NameOfEnum(T value) {
+  for (const EnumName<T>& each : keel_enum(std::type_identity<T>())) {
+    if (each.value == value) return each.name;
+  }
+  RefuseJson("KEEL_ENUM gives this value of the enum no name");
+}
+template <class T>
+T EnumOfName(std::string_view name) {
+  for (const EnumName<T>& each : keel_enum(std::type_identity<T>())) {
+    if (each.name == name) return each.value;
+  }
+  RefuseJson("an enum has no such name");
+}
+
+template <class T>
+T CopyBytes(std::string_view bytes) {
+  const auto* const first = reinterpret_cast<const typename T::value_type*>(bytes.data());
+  return T(first, first + bytes.size());
+}
+
+// Rounds down if it may. A long double holds every 64-bit count exactly.
+template <class To, class From>
+To ConvertDuration(From from, bool may_round) {
+  using Count = typename To::rep;
+  long double count = std::chrono::duration<long double, typename To::period>(from).count();
+  if constexpr (std::integral<Count>) {
+    RequireJson(may_round || count == __builtin_floorl(count),
+                "a duration counts nanoseconds, and this one is too fine for its type");
+    count = __builtin_floorl(count);
+    RequireJson(count >= To::min().count() && count <= To::max().count(),
+                "a time or a duration is outside the range of its type");
+  }
+  return To(static_cast<Count>(count));
+}
+
 template <class T>
 void WriteJson(const T& value, JsonWriter* out) {
   if constexpr (ListsFields<T>) {
@@ -204,6 +273,16 @@ void WriteJson(const T& value, JsonWriter* out) {
     out->Float(value);
   } else if constexpr (NumberedEnum<T>) {
     WriteJson(static_cast<std::underlying_type_t<T>>(value), out);
+  } else if constexpr (NamedEnum<T>) {
+    out->String(NameOfEnum(value));
+  } else if constexpr (JsonBytes<T>) {
+    out->Bytes({reinterpret_cast<const char*>(value.data()), value.size()});
+  } else if constexpr (JsonDuration<T>) {
+    out->Duration(value);
+  } else if constexpr (JsonTime<T>) {
+    out->Time(value.time_since_epoch());
+  } else if constexpr (JsonDate<T>) {
+    out->Date(value);
   } else if constexpr (std::same_as<T, Reference>) {
     out->RowNumber(value);
   } else if constexpr (std::same_as<T, std::nullopt_t> || std::is_null_pointer_v<T>) {
@@ -278,6 +357,16 @@ T ReadJson(const JsonNode& node) {
     return static_cast<T>(node.ToFloat(Limits::max()));
   } else if constexpr (NumberedEnum<T>) {
     return static_cast<T>(ReadJson<std::underlying_type_t<T>>(node));
+  } else if constexpr (NamedEnum<T>) {
+    return EnumOfName<T>(node.ToString());
+  } else if constexpr (JsonBytes<T>) {
+    return CopyBytes<T>(node.ToBytes());
+  } else if constexpr (JsonDuration<T>) {
+    return ConvertDuration<T>(node.ToDuration(), /*may_round=*/false);
+  } else if constexpr (JsonTime<T>) {
+    return T(ConvertDuration<typename T::duration>(node.ToTimeSince1970(), /*may_round=*/true));
+  } else if constexpr (JsonDate<T>) {
+    return node.ToDate();
   } else if constexpr (std::same_as<T, Reference>) {
     return node.ToReference();
   } else if constexpr (kIsOptional<T>) {
@@ -291,22 +380,3 @@ T ReadJson(const JsonNode& node) {
 }
 
 }  // namespace keel::internal
-
-// Write this after the struct, in its namespace. It takes up to 64 fields. A derived struct needs
-// its own list, with the inherited fields.
-#define KEEL_JSON(Type, ...)                                                                  \
-  template <class Visit>                                                                      \
-  [[maybe_unused]] void keel_fields(std::type_identity<Type>, [[maybe_unused]] Visit visit) { \
-    using KeelType [[maybe_unused]] = Type;                                                   \
-    __VA_OPT__(KEEL_SCAN_64_(KEEL_VISIT_(__VA_ARGS__)))                                       \
-  }
-// A macro cannot call itself, so each scan of its result handles one more field.
-#define KEEL_VISIT_(name, ...)   \
-  visit(#name, &KeelType::name); \
-  __VA_OPT__(KEEL_VISIT_LATER_ KEEL_PARENTHESES_(__VA_ARGS__))
-#define KEEL_VISIT_LATER_() KEEL_VISIT_
-#define KEEL_PARENTHESES_ ()
-#define KEEL_SCAN_64_(...) KEEL_SCAN_16_(KEEL_SCAN_16_(KEEL_SCAN_16_(KEEL_SCAN_16_(__VA_ARGS__))))
-#define KEEL_SCAN_16_(...) KEEL_SCAN_4_(KEEL_SCAN_4_(KEEL_SCAN_4_(KEEL_SCAN_4_(__VA_ARGS__))))
-#define KEEL_SCAN_4_(...) KEEL_SCAN_(KEEL_SCAN_(KEEL_SCAN_(KEEL_SCAN_(__VA_ARGS__))))
-#define KEEL_SCAN_(...) __VA_ARGS__

@@ -1,7 +1,7 @@
 // Joins Keel with nlohmann's JSON library (Debian's nlohmann-json3-dev).
 //
 // With this header, Keel stores nlohmann::json, as in an untyped Table<nlohmann::json>, and every
-// type that converts to it, such as an enum with NLOHMANN_JSON_SERIALIZE_ENUM. A struct with
+// type that converts to it, except for an enum, which always needs KEEL_ENUM. A struct with
 // KEEL_JSON converts to nlohmann::json and back. Only text passes between the two libraries, so the
 // program may have any version of nlohmann's.
 #pragma once
@@ -30,7 +30,7 @@ void RequirePrintable(const Json& json, size_t depth) {
 }
 
 template <class T>
-  requires std::is_constructible_v<nlohmann::json, const T&>
+  requires(std::is_constructible_v<nlohmann::json, const T&> && !std::is_enum_v<T>)
 struct ForeignJson<T> {
   static void Write(const T& value, JsonWriter* out) {
     if constexpr (JsonDocument<T>) {
@@ -38,8 +38,6 @@ struct ForeignJson<T> {
       out->Literal(value.dump());
     } else {
       const nlohmann::json json = value;
-      // The library gives an enum without a name that of its first value, and the reverse.
-      if constexpr (std::is_enum_v<T>) RequireJson(json.get<T>() == value, "an enum has no name");
       ForeignJson<nlohmann::json>::Write(json, out);
     }
   }
@@ -47,12 +45,7 @@ struct ForeignJson<T> {
     if constexpr (JsonDocument<T>) {
       return T::parse(node.Print());
     } else {
-      const nlohmann::json json = nlohmann::json::parse(node.Print());
-      T value = json.get<T>();
-      if constexpr (std::is_enum_v<T>) {
-        RequireJson(nlohmann::json(value) == json, "an enum has no such name");
-      }
-      return value;
+      return nlohmann::json::parse(node.Print()).get<T>();
     }
   }
 };
@@ -73,4 +66,8 @@ struct nlohmann::adl_serializer<T> {
     keel::OrThrow(keel::internal::DecodeJson(json.dump(), keel::internal::TargetOf(&value)));
   }
 };
+// If an Optional converted to JSON, a std::optional<nlohmann::json> would take a missing row for
+// null.
+template <class T>
+struct nlohmann::adl_serializer<keel::Optional<T>> {};
 // @endcond

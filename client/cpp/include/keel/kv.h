@@ -1,6 +1,7 @@
 // Keys and values: get, put, delete, counters, TTLs, transactions, compaction, lists by page.
 //
 //   Result<PutResult> put = client.Put("login/f3a9", "ann", {.ttl = 30min});
+//   Result<Optional<int>> stock = client.Get<int>("stock");
 //   const Kv shop = client.WithPrefix("shop/").WithTimeout(2s);
 //   Result<AddResult> left = co_await shop.Add("stock", -1, {.min = 0}, use_awaitable);
 //
@@ -20,6 +21,7 @@
 #include <vector>
 
 #include "keel/async.h"
+#include "keel/codec.h"
 #include "keel/requests.h"
 #include "keel/table_requests.h"
 #include "keel/txn.h"
@@ -52,10 +54,19 @@ class Kv {
 
   // ---- reads ----
 
-  // Returns the key, or nothing if it does not exist.
-  KEEL_OPERATION(Result<std::optional<KeyValue>>, Get, std::string);
-  // Does the same for each of the keys, in their order and at one revision.
-  KEEL_OPERATION(Result<std::vector<std::optional<KeyValue>>>, GetMany, std::vector<std::string>);
+  // Returns a Result<Optional<T>>, which holds nothing if the key does not exist. Get<int>()
+  // decodes the value (keel/codec.h), and a plain Get() returns the KeyValue.
+  template <class T = KeyValue, class Token = Blocking,
+            std::convertible_to<std::string> Key = std::string>
+  auto Get(Key&& key, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartGetAs<T>,
+                std::string(std::forward<Key>(key)));
+  }
+  // Returns a Result<std::vector<std::optional<T>>> in the order of the keys, read at one revision.
+  template <class T = KeyValue, class Token = Blocking>
+  auto GetMany(std::vector<std::string> keys, Token&& token = {}) const {
+    return Call(std::forward<Token>(token), &Kv::StartGetManyAs<T>, std::move(keys));
+  }
   KEEL_OPERATION(Result<GetResult>, Get, GetRequest);
   template <class Token = Blocking>
   auto Get(KeyRange range, GetOptions options, Token&& token = {}) const {
@@ -69,15 +80,22 @@ class Kv {
 
   // ---- writes ----
 
-  // Returns a Result<PutResult>.
-  template <class Token = Blocking>
-  auto Put(std::string key, std::string value, PutOptions options = {}, Token&& token = {}) const {
-    return Call(std::forward<Token>(token), &Kv::StartPut,
-                PutRequest(std::move(key), std::move(value), options));
+  // Stores a text, a number, a struct or any other value with a codec. Returns a Result<PutResult>.
+  template <class Token = Blocking, class Given = std::string>
+  auto Put(std::string key, Given&& value, PutOptions options = {}, Token&& token = {}) const {
+    using Value = std::decay_t<const std::remove_reference_t<Given>>;
+    if constexpr (internal::Text<Value>) {
+      return Call(std::forward<Token>(token), &Kv::StartPut,
+                  PutRequest(std::move(key), std::string(std::forward<Given>(value)), options));
+    } else {
+      internal::CheckTemporary<Given, Token>();
+      return Call(std::forward<Token>(token), &Kv::StartPutEncoded,
+                  PlanPut(std::move(key), Codec<Value>::Encode(value), options));
+    }
   }
-  template <internal::TokenInsteadOf<PutOptions> Token>
-  auto Put(std::string key, std::string value, Token&& token) const {
-    return Put(std::move(key), std::move(value), {}, std::forward<Token>(token));
+  template <internal::TokenInsteadOf<PutOptions> Token, class Given = std::string>
+  auto Put(std::string key, Given&& value, Token&& token) const {
+    return Put(std::move(key), std::forward<Given>(value), {}, std::forward<Token>(token));
   }
 
   KEEL_OPERATION(Result<DeleteResult>, Delete, std::string);
@@ -130,8 +148,11 @@ class Kv {
   KEEL_OPERATION(Status, CreateTable, TableDefinition);
   KEEL_OPERATION(Status, DropIndex, DropIndexRequest);
   // Cancelling ends the wait, but not a claim that was sent, so the result may still be a task.
-  KEEL_OPERATION(Result<std::optional<StoredTask>>, Claim, ClaimRequest);
+  KEEL_OPERATION(Result<Optional<StoredTask>>, Claim, ClaimRequest);
 
+  Operation StartGet(std::string key, Done<Result<Optional<KeyValue>>> done) const;
+  Operation StartGetMany(std::vector<std::string> keys,
+                         Done<Result<std::vector<std::optional<KeyValue>>>> done) const;
   Operation StartPut(PutRequest request, Done<Result<PutResult>> done) const;
   Operation StartAdd(AddRequest request, Done<Result<AddResult>> done) const;
 
@@ -144,6 +165,37 @@ class Kv {
     };
     return internal::Run<Answer>(*view_.core, std::move(start), std::forward<Token>(token));
   }
+  template <class T>
+  Operation StartGetAs(std::string key, Done<Result<Optional<T>>> done) const {
+    if constexpr (std::same_as<T, KeyValue>) {
+      return StartGet(std::move(key), std::move(done));
+    } else {
+      return StartGet(std::move(key), [done = std::move(done)](const auto& found) mutable {
+        done(found.ok() ? internal::DecodeIfFound<T>(*found) : found.status());
+      });
+    }
+  }
+  template <class T>
+  Operation StartGetManyAs(std::vector<std::string> keys,
+                           Done<Result<std::vector<std::optional<T>>>> done) const {
+    if constexpr (std::same_as<T, KeyValue>) {
+      return StartGetMany(std::move(keys), std::move(done));
+    } else {
+      return StartGetMany(std::move(keys), [done = std::move(done)](const auto& found) mutable {
+        if (!found.ok()) return done(found.status());
+        std::vector<std::optional<T>> values;
+        for (const std::optional<KeyValue>& each : *found) {
+          Result<Optional<T>> value = internal::DecodeIfFound<T>(each);
+          if (!value.ok()) return done(value.status());
+          values.push_back(std::move(*value));
+        }
+        done(std::move(values));
+      });
+    }
+  }
+  [[nodiscard]] static Result<PutRequest> PlanPut(std::string key, Result<std::string> value,
+                                                  PutOptions options);
+  Operation StartPutEncoded(Result<PutRequest> request, Done<Result<PutResult>> done) const;
   Operation StartRenew(PutRequest request, Done<Result<PutResult>> done) const;
   [[nodiscard]] static Txn PlanSwap(std::string key, Revision expected,
                                     std::optional<std::string> value, SwapOptions options);

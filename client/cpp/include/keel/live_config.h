@@ -142,7 +142,7 @@ class LiveConfig {
     return std::static_pointer_cast<const Config<T>>(follower_->current());
   }
   // The version that is on offer and was refused, if there is one.
-  [[nodiscard]] std::optional<Rejection> rejected() const { return follower_->rejected(); }
+  [[nodiscard]] Optional<Rejection> rejected() const { return follower_->rejected(); }
 
   // Stops following the config, deletes the report, and waits for a running callback. The callback
   // itself may close or destroy the config. current() keeps the last version.

@@ -9,7 +9,7 @@
 // the first field is an inherited member, name the row type: Where<Order>(&Order::id, 7).
 //
 // These are plain values, and each method returns a changed copy. Any thread may use them. The
-// operation reports what the compiler cannot see, such as a member that KEEL_JSON does not list.
+// operation reports what the compiler cannot see, such as a member that is not stored.
 #pragma once
 
 #include <concepts>
@@ -57,7 +57,7 @@ struct Unwrapped<std::optional<T>> : std::type_identity<T> {};
 template <class Field>
 using FieldType = typename Unwrapped<MemberOf<Field>>::type;
 
-// Returns an empty name for a member that KEEL_JSON does not list.
+// Returns an empty name for a member that is not stored.
 template <class T, class Field>
 std::string NameOf(const Field& field) {
   using Class = typename FieldTraits<Field>::Row;
@@ -85,32 +85,40 @@ std::string NameOf(const Field& field) {
 template <class T, class Field>
 std::string NameOfIndexed(const Field& field) {
   using Type = FieldType<Field>;
-  static_assert(!std::floating_point<Type> && !ListsFields<Type> && !JsonMap<Type> &&
-                    !JsonTuple<Type> && (Text<Type> || !JsonList<Type>),
-                "only a string, an integer, a bool or an enum can be indexed or compared");
+  static_assert(
+      !std::floating_point<Type> && !ListsFields<Type> && !JsonMap<Type> && !JsonTuple<Type> &&
+          (Text<Type> || JsonBytes<Type> || !JsonList<Type>),
+      "only a string, an integer, a bool, an enum, a time or bytes can be indexed or compared");
   return NameOf<T>(field);
 }
 
 template <class T, class Field>
 std::string NameOfOrdered(const Field& field) {
-  static_assert(!std::is_enum_v<FieldType<Field>> || NumberedEnum<FieldType<Field>>,
-                "this enum is stored by its names, so it would be sorted alphabetically");
+  static_assert(
+      !NamedEnum<FieldType<Field>> && !JsonBytes<FieldType<Field>>,
+      "this field is stored as a name or in base64, so it would be sorted alphabetically");
   return NameOfIndexed<T>(field);
 }
 
 // No value may change on its way into the field, as 1.5 would in an integer, or a text in a bool.
 template <class Type, class Value>
-consteval bool Fits(bool may_be_null) {
+consteval bool Fits(bool may_be_null, bool is_condition) {
   if constexpr (std::is_void_v<Type>) {
     return true;
   } else if constexpr (std::same_as<Value, std::nullopt_t> || std::is_null_pointer_v<Value>) {
     return may_be_null;
   } else if constexpr (kIsOptional<Value>) {
-    return may_be_null && Fits<Type, typename Value::value_type>(false);
+    return may_be_null && Fits<Type, typename Value::value_type>(false, is_condition);
   } else if constexpr (Integer<Type> || std::same_as<Type, Reference>) {
     return Integer<Value> || (std::same_as<Value, Reference> && sizeof(Type) >= sizeof(int64_t));
   } else if constexpr (std::floating_point<Type>) {
     return Integer<Value> || std::floating_point<Value>;
+  } else if constexpr (JsonTime<Type> || JsonDate<Type>) {
+    // An index compares instants, so a condition may have any precision.
+    return (JsonTime<Value> || JsonDate<Value>) &&
+           (is_condition || std::is_convertible_v<Value, Type>);
+  } else if constexpr (JsonDuration<Type>) {
+    return JsonDuration<Value> && (is_condition || std::is_convertible_v<Value, Type>);
   } else {
     return Text<Type> ? Text<Value> : std::same_as<Type, Value>;
   }
@@ -122,6 +130,10 @@ void WriteAs(const Value& value, JsonWriter* out) {
     value.has_value() ? WriteAs<Type>(*value, out) : out->Literal("null");
   } else if constexpr (std::floating_point<Type> && std::is_arithmetic_v<Value>) {
     WriteJson(static_cast<Type>(value), out);
+  } else if constexpr (JsonTime<Type> && std::same_as<Value, std::chrono::sys_days>) {
+    out->Time(value.time_since_epoch());
+  } else if constexpr (std::same_as<Type, Reference> && Integer<Value>) {
+    WriteAs<int64_t>(value, out);
   } else {
     if constexpr (Integer<Type> && Integer<Value>) {
       RequireJson(std::cmp_equal(+static_cast<Type>(value), +value),
@@ -139,13 +151,18 @@ consteval bool MayHoldStruct() {
   return std::is_aggregate_v<T> || JsonTuple<T>;
 }
 
+// `Given` is deduced from a forwarding reference; see CheckTemporary().
+template <class Given>
+inline constexpr bool kIsUnsafeTemporary =
+    kDestroysTemporariesTwice && !std::is_trivially_destructible_v<Given> &&
+    MayHoldStruct<std::remove_cvref_t<Given>>();
+
 // Checks a value against its field. In a condition, null stands for a missing field.
-template <class Field, bool kIsCondition, class Given>
-JsonSource SourceFor(Given&& value) {
-  using Value = std::remove_cvref_t<Given>;
-  static_assert(Fits<FieldType<Field>, Value>(kIsCondition || kIsOptional<MemberOf<Field>>),
-                "the value does not have the type of its field");
-  if constexpr (MayHoldStruct<Value>()) CheckTemporary<Given>();
+template <class Field, bool kIsCondition, class Value>
+JsonSource SourceFor(const Value& value) {
+  static_assert(
+      Fits<FieldType<Field>, Value>(kIsCondition || kIsOptional<MemberOf<Field>>, kIsCondition),
+      "the value does not have the type of its field");
   return {&value, [](const void* from, JsonWriter* out) {
             WriteAs<FieldType<Field>>(*static_cast<const Value*>(from), out);
           }};
@@ -171,6 +188,7 @@ struct QueryParts {
 
   QueryRequest request;
   FieldValues equal;
+  bool skips_unfit = false;
   Status status;
 };
 struct UpdateParts {
@@ -240,10 +258,9 @@ class Query : public internal::Typed<T, internal::QueryParts> {
 
   // These fields must be the first ones of an index. std::nullopt finds the rows that lack a field.
   template <class Field, class Value>
-  [[nodiscard]] Query Where(Field field, Value&& value) const {
+  [[nodiscard]] Query Where(Field field, const Value& value) const {
     Query query = *this;
-    query.parts_.Where(internal::NameOfIndexed<T>(field),
-                       internal::SourceFor<Field, true>(std::forward<Value>(value)));
+    query.parts_.Where(internal::NameOfIndexed<T>(field), internal::SourceFor<Field, true>(value));
     return query;
   }
   // Sorts by the next field of that index. Each of the four bounds does so too.
@@ -254,20 +271,20 @@ class Query : public internal::Typed<T, internal::QueryParts> {
     return query;
   }
   template <class Field, class Value>
-  [[nodiscard]] Query AtLeast(Field field, Value&& value) const {
-    return Bound(&QueryRequest::at_least, field, std::forward<Value>(value));
+  [[nodiscard]] Query AtLeast(Field field, const Value& value) const {
+    return Bound(&QueryRequest::at_least, field, value);
   }
   template <class Field, class Value>
-  [[nodiscard]] Query Above(Field field, Value&& value) const {
-    return Bound(&QueryRequest::above, field, std::forward<Value>(value));
+  [[nodiscard]] Query Above(Field field, const Value& value) const {
+    return Bound(&QueryRequest::above, field, value);
   }
   template <class Field, class Value>
-  [[nodiscard]] Query AtMost(Field field, Value&& value) const {
-    return Bound(&QueryRequest::at_most, field, std::forward<Value>(value));
+  [[nodiscard]] Query AtMost(Field field, const Value& value) const {
+    return Bound(&QueryRequest::at_most, field, value);
   }
   template <class Field, class Value>
-  [[nodiscard]] Query Below(Field field, Value&& value) const {
-    return Bound(&QueryRequest::below, field, std::forward<Value>(value));
+  [[nodiscard]] Query Below(Field field, const Value& value) const {
+    return Bound(&QueryRequest::below, field, value);
   }
   [[nodiscard]] Query Descending(bool is_descending = true) const {
     return With(&QueryRequest::descending, is_descending);
@@ -277,6 +294,12 @@ class Query : public internal::Typed<T, internal::QueryParts> {
   // Takes the cursor of the previous page. An empty one means the first page.
   [[nodiscard]] Query After(std::string cursor) const {
     return With(&QueryRequest::cursor, std::move(cursor));
+  }
+  // Puts the rows that do not fit the row type into RowPage::unfit, instead of failing.
+  [[nodiscard]] Query SkipUnfit() const {
+    Query query = *this;
+    query.parts_.skips_unfit = true;
+    return query;
   }
   // Adds to the fields that the rows have; see Selection.
   template <class... Fields>
@@ -294,17 +317,18 @@ class Query : public internal::Typed<T, internal::QueryParts> {
     return query;
   }
   template <class Field, class Value>
-  [[nodiscard]] Query Bound(std::string QueryRequest::* bound, Field field, Value&& value) const {
+  [[nodiscard]] Query Bound(std::string QueryRequest::* bound, Field field,
+                            const Value& value) const {
     Query query = *this;
     query.parts_.Bound(bound, internal::NameOfOrdered<T>(field),
-                       internal::SourceFor<Field, true>(std::forward<Value>(value)));
+                       internal::SourceFor<Field, true>(value));
     return query;
   }
 };
 
 template <class T = void, class Field, class Value>
-[[nodiscard]] auto Where(Field field, Value&& value) {
-  return Query<internal::RowOf<T, Field>>().Where(field, std::forward<Value>(value));
+[[nodiscard]] auto Where(Field field, const Value& value) {
+  return Query<internal::RowOf<T, Field>>().Where(field, value);
 }
 template <class T = void, class Field>
 [[nodiscard]] auto OrderBy(Field field) {
@@ -313,25 +337,30 @@ template <class T = void, class Field>
 
 // ---- updates ----
 
-// The row keeps all other fields, and its TTL.
-template <class T>
+// The row keeps all other fields, and its TTL. Programs leave out the second parameter, which only
+// tells an operation with a token that g++ 12 might destroy a value of Set() twice.
+template <class T, bool kHasTemporary = false>
 class RowUpdate : public internal::Typed<T, internal::UpdateParts> {
  public:
   using internal::Typed<T, internal::UpdateParts>::Typed;
+  template <bool kOther>
+  RowUpdate(const RowUpdate<T, kOther>& other)  // NOLINT(google-explicit-constructor)
+      : internal::Typed<T, internal::UpdateParts>(other.parts()) {}
 
   // Otherwise the update fails as kNotAsExpected. std::nullopt stands for a missing field.
   template <class Field, class Value>
-  [[nodiscard]] RowUpdate Expect(Field field, Value&& value) const {
+  [[nodiscard]] RowUpdate Expect(Field field, const Value& value) const {
     RowUpdate update = *this;
     update.parts_.Set(&internal::UpdateParts::expected, internal::NameOfIndexed<T>(field),
-                      internal::SourceFor<Field, true>(std::forward<Value>(value)));
+                      internal::SourceFor<Field, true>(value));
     return update;
   }
   template <class Field, class Value = internal::FieldType<Field>>
-  [[nodiscard]] RowUpdate Set(Field field, Value&& value) const {
+  [[nodiscard]] RowUpdate<T, kHasTemporary || internal::kIsUnsafeTemporary<Value>> Set(
+      Field field, Value&& value) const {
     RowUpdate update = *this;
     update.parts_.Set(&internal::UpdateParts::set, internal::NameOf<T>(field),
-                      internal::SourceFor<Field, false>(std::forward<Value>(value)));
+                      internal::SourceFor<Field, false>(value));
     return update;
   }
   template <class Field>
@@ -364,8 +393,8 @@ class RowUpdate : public internal::Typed<T, internal::UpdateParts> {
 };
 
 template <class T = void, class Field, class Value>
-[[nodiscard]] auto Expect(Field field, Value&& value) {
-  return RowUpdate<internal::RowOf<T, Field>>().Expect(field, std::forward<Value>(value));
+[[nodiscard]] auto Expect(Field field, const Value& value) {
+  return RowUpdate<internal::RowOf<T, Field>>().Expect(field, value);
 }
 template <class T = void, class Field, class Value = internal::FieldType<Field>>
 [[nodiscard]] auto Set(Field field, Value&& value) {

@@ -87,13 +87,13 @@ class Queue {
   }
 
   // Takes the task that has been due for the longest time. Returns a
-  // Result<std::optional<ClaimedTask<T>>>, which holds nothing at the timeout. Cancelling ends the
+  // Result<Optional<ClaimedTask<T>>>, which holds nothing at the timeout. Cancelling ends the
   // wait, but not a claim that was sent, so the result may still be a task.
   template <class Token = Blocking>
   auto Claim(const Kv& kv, ClaimOptions options = {}, Token&& token = {}) const {
     auto start = [kv, request = ClaimRequest{name(), options}](Done<Claimed> done) {
       return kv.StartClaim(
-          request, [done = std::move(done)](const Result<std::optional<StoredTask>>& task) mutable {
+          request, [done = std::move(done)](const Result<Optional<StoredTask>>& task) mutable {
             done(DecodeIfAny(task));
           });
     };
@@ -168,7 +168,7 @@ class Queue {
 
  private:
   using Action = SettleRequest::Action;
-  using Claimed = Result<std::optional<ClaimedTask<T>>>;
+  using Claimed = Result<Optional<ClaimedTask<T>>>;
 
   void Settle(Transaction& txn, SettleRequest request) const {
     calls_.Settle(txn, std::move(request));
@@ -180,11 +180,11 @@ class Queue {
     return txn.Commit(std::forward<Token>(token));
   }
 
-  static Claimed DecodeIfAny(const Result<std::optional<StoredTask>>& stored) {
+  static Claimed DecodeIfAny(const Result<Optional<StoredTask>>& stored) {
     KEEL_RETURN_IF_ERROR(stored.status());
     if (!stored->has_value()) return std::nullopt;
     KEEL_ASSIGN_OR_RETURN(ClaimedTask<T> task, internal::DecodeTask<T>(**stored));
-    return std::optional(std::move(task));
+    return Optional<ClaimedTask<T>>(std::move(task));
   }
 
   internal::TableCalls calls_;

@@ -65,6 +65,8 @@ struct PutOptions {
 struct PutRequest : PutOptions {
   PutRequest(std::string name, std::string bytes, PutOptions options = {})
       : PutOptions(options), key(std::move(name)), value(std::move(bytes)) {}
+  // A literal 0 would become a null pointer to text. Write "0".
+  PutRequest(std::string name, std::nullptr_t, PutOptions options = {}) = delete;
 
   std::string key;
   std::string value;

@@ -103,9 +103,9 @@ class Resolver {
   [[nodiscard]] std::vector<ServiceInstance> instances() const;
   // Picks by weight, and spreads the picks of each instance evenly. Returns nothing if no instance
   // has a weight above 0.
-  [[nodiscard]] std::optional<ServiceInstance> Pick() const;
+  [[nodiscard]] Optional<ServiceInstance> Pick() const;
   // Like Pick, but all weights above 0 count as equal.
-  [[nodiscard]] std::optional<ServiceInstance> PickRoundRobin() const;
+  [[nodiscard]] Optional<ServiceInstance> PickRoundRobin() const;
   // Whether the cluster does not confirm the list at present. While it is stale, and for 15 seconds
   // afterwards, the list loses no instance.
   [[nodiscard]] bool is_stale() const;

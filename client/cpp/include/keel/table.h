@@ -65,7 +65,7 @@ class Table {
 
   // ---- reads ----
 
-  // Returns a Result<std::optional<T>>, which holds nothing if there is no such row. A field that
+  // Returns a Result<Optional<T>>, which holds nothing if there is no such row. A field that
   // refers to an insert of the running transaction can be read only into a Reference.
   template <class Token = Blocking>
   auto Get(const KvOrTransaction& from, const RowId& id, Token&& token = {}) const {
@@ -75,14 +75,15 @@ class Table {
     return from->Fetch(calls_.PlanGets(*from, {id}, {}), decode, std::forward<Token>(token));
   }
 
-  // Returns a Result<std::optional<TableRow<T>>>, with all fields or those of a Select().
+  // Returns a Result<Optional<TableRow<T>>>, with all fields or those of a Select().
   template <class Token = Blocking>
   auto GetRow(const KvOrTransaction& from, const RowId& id, const Selection<Fields>& fields = {},
               Token&& token = {}) const {
     const auto decode =
-        [calls = calls_](const internal::ReadResult& read) -> Result<std::optional<TableRow<T>>> {
+        [calls = calls_](const internal::ReadResult& read) -> Result<Optional<TableRow<T>>> {
       if (read.answers[0].rows.empty()) return std::nullopt;
-      return std::move(DecodeRows(calls, read).front());
+      KEEL_ASSIGN_OR_RETURN(RowPage<T> page, DecodePage(calls, read, /*skips_unfit=*/false));
+      return std::move(page.rows.front());
     };
     return from->Fetch(calls_.PlanGets(*from, {id}, fields.parts()), decode,
                        std::forward<Token>(token));
@@ -101,8 +102,8 @@ class Table {
              calls_](const internal::ReadResult& read) -> Result<std::vector<std::optional<T>>> {
       std::vector<std::optional<T>> values;
       for (const QueryResult& answer : read.answers) {
-        KEEL_ASSIGN_OR_RETURN(values.emplace_back(),
-                              internal::DecodeFirstRow<T>(calls, answer, read.inserts));
+        KEEL_ASSIGN_OR_RETURN(auto value, internal::DecodeFirstRow<T>(calls, answer, read.inserts));
+        values.push_back(std::move(value));
       }
       return values;
     };
@@ -119,12 +120,14 @@ class Table {
     return {calls_, std::move(ids), fields.parts()};
   }
 
-  // Returns a Result<RowPage<T>>. In a transaction, a change of that page is a conflict.
+  // Returns a Result<RowPage<T>>. A row that does not fit into T fails it, unless the query has
+  // SkipUnfit(). In a transaction, a change of that page is a conflict.
   template <class Token = Blocking>
   auto Query(const KvOrTransaction& from, const keel::Query<Fields>& query,
              Token&& token = {}) const {
-    const auto decode = [calls = calls_](const internal::ReadResult& read) -> Result<RowPage<T>> {
-      return RowPage<T>{DecodeRows(calls, read), read.answers[0].cursor};
+    const auto decode = [calls = calls_, skips_unfit = query.parts().skips_unfit](
+                            const internal::ReadResult& read) {
+      return DecodePage(calls, read, skips_unfit);
     };
     return from->Fetch(calls_.PlanQuery(*from, query.parts(), /*count_only=*/false), decode,
                        std::forward<Token>(token));
@@ -203,9 +206,9 @@ class Table {
   void Update(Transaction& txn, const RowId& id, const RowUpdate<Fields>& update) const {
     calls_.Update(txn, id, update.parts(), /*returns_row=*/false);
   }
-  template <class Token = Blocking>
-  auto Update(const Kv& kv, const RowId& id, const RowUpdate<Fields>& update,
-              Token&& token = {}) const {
+  template <class Token = Blocking, class Given = RowUpdate<Fields>>
+  auto Update(const Kv& kv, const RowId& id, Given&& update, Token&& token = {}) const {
+    CheckUpdate<Given, Token>();
     Transaction txn(kv);
     Update(txn, id, update);
     return txn.Commit(std::forward<Token>(token));
@@ -216,9 +219,9 @@ class Table {
                              const RowUpdate<Fields>& update) const {
     return {calls_, id, calls_.Update(txn, id, update.parts(), /*returns_row=*/true)};
   }
-  template <class Token = Blocking>
-  auto UpdateAndGet(const Kv& kv, const RowId& id, const RowUpdate<Fields>& update,
-                    Token&& token = {}) const {
+  template <class Token = Blocking, class Given = RowUpdate<Fields>>
+  auto UpdateAndGet(const Kv& kv, const RowId& id, Given&& update, Token&& token = {}) const {
+    CheckUpdate<Given, Token>();
     Transaction txn(kv);
     return txn.CommitFor([row = UpdateAndGet(txn, id, update)] { return row.value(); },
                          std::forward<Token>(token));
@@ -266,7 +269,7 @@ class Table {
     static_assert(!std::is_invocable_v<Change&, T>,
                   "the function must take the row as `T&` or `auto&`, or it changes only a copy");
     auto write = [calls = calls_, id, shared = std::make_shared<Change>(std::move(change))](
-                     Transaction& txn, Result<std::optional<T>> read) -> Result<T> {
+                     Transaction& txn, Result<Optional<T>> read) -> Result<T> {
       KEEL_ASSIGN_OR_RETURN(std::optional<T> row, std::move(read));
       if (!row.has_value()) return calls.NameRowIn(NotFound("the row does not exist"), id);
       internal::EncodedRow before = internal::EncodeRow(*row);
@@ -284,16 +287,31 @@ class Table {
     }
   }
 
-  static std::vector<TableRow<T>> DecodeRows(const internal::TableCalls& calls,
-                                             const internal::ReadResult& read) {
-    std::vector<TableRow<T>> rows;
-    for (const internal::StoredRow& row : calls.RowsOf(read.answers[0], read.inserts)) {
-      rows.push_back({row.id, internal::DecodeRow<T>(calls, row), row.references});
-      if (rows.back().value.ok() || row.references.empty()) continue;
-      Result<T> with_zeros = internal::DecodeRow<T>(calls, {row.id, row.json, {}});
-      if (with_zeros.ok()) rows.back().value_with_zeros.emplace(std::move(*with_zeros));
+  static Result<RowPage<T>> DecodePage(const internal::TableCalls& calls,
+                                       const internal::ReadResult& read, bool skips_unfit) {
+    RowPage<T> page{.rows = {}, .cursor = read.answers[0].cursor};
+    for (internal::StoredRow& row : calls.RowsOf(read.answers[0], read.inserts)) {
+      References references = row.references;
+      if constexpr (internal::JsonDocument<T>) row.references.clear();
+      Result<T> value = internal::DecodeRow<T>(calls, row);
+      if (!value.ok()) {
+        if (!skips_unfit) return value.status();
+        page.unfit.push_back({row.id, value.status()});
+        continue;
+      }
+      if constexpr (internal::JsonDocument<T>) {
+        for (const auto& [field, reference] : references) (*value)[field] = "pending";
+      }
+      page.rows.push_back({std::move(row.id), std::move(*value), std::move(references)});
     }
-    return rows;
+    return page;
+  }
+
+  // Only the operation knows whether an update may be part of a co_await expression.
+  template <class Given, class Token>
+  static constexpr void CheckUpdate() {
+    if constexpr (std::same_as<Given, RowUpdate<Fields, true>>)
+      internal::CheckTemporary<Given, Token>();
   }
 
   internal::TableCalls calls_;

@@ -6,6 +6,7 @@
 #include <concepts>
 #include <cstdint>
 #include <optional>
+#include <ostream>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -18,7 +19,8 @@
 namespace keel {
 
 // The id of a row: a number, a text, or a Reference. A text such as "42" is that number. The id of
-// a key with an unpadded number, "users/42", is "=42".
+// a key with an unpadded number, "users/42", is "=42". Numbers have the range of int64_t, so a
+// larger one is the text of its digits.
 class RowId {
  public:
   // NOLINTBEGIN(google-explicit-constructor): callers pass texts, numbers and references directly.
@@ -26,17 +28,21 @@ class RowId {
   RowId(const std::string& text) : RowId(std::string_view(text)) {}
   RowId(const char* text) : RowId(std::string_view(text)) {}
   template <std::integral Integer>
-  RowId(Integer number) : key_part_(KeyPart(number).text()) {}
+  RowId(Integer number)
+      : key_part_(std::in_range<int64_t>(+number) ? KeyPart(number).text()
+                                                  : std::to_string(+number)) {}
   RowId(Reference insert) : reference_(std::move(insert)) {}
   // NOLINTEND(google-explicit-constructor)
 
   // Set if the id was made from a Reference. While that is pending, the others must not be called.
   [[nodiscard]] const std::optional<Reference>& reference() const { return reference_; }
   [[nodiscard]] std::string text() const { return internal::KeyPartToId(key_part()); }
-  // Returns 0 if the id is no number.
+  [[nodiscard]] bool is_number() const;
+  // Throws an Error if the id is a text, because any number would name another row.
   [[nodiscard]] int64_t number() const;
   // Returns the end of the row's key.
   [[nodiscard]] std::string key_part() const;
+  friend std::ostream& operator<<(std::ostream& out, const RowId& id) { return out << id.text(); }
 
  private:
   std::string key_part_;
@@ -46,21 +52,25 @@ class RowId {
 template <class T>
 struct TableRow {
   RowId id;
-  // An error that names the row if it does not fit into T. An update can repair such a row.
-  Result<T> value;
+  T value;
   // The fields that refer to inserts of the running transaction. Only a member of the type
-  // Reference can hold one, so the value of an untyped row is then an error.
+  // Reference can hold one, so an untyped row has the text "pending" in these fields.
   References references;
-  // In that case, this is the row with 0 in these fields.
-  std::optional<T> value_with_zeros = {};
 
   [[nodiscard]] int64_t number() const { return id.number(); }
+};
+
+// A stored row that does not fit the row type. An update can repair it.
+struct UnfitRow {
+  RowId id;
+  Status error;
 };
 
 template <class T>
 struct RowPage {
   std::vector<TableRow<T>> rows;
-  std::string cursor;  // letters and digits; empty on the last page
+  std::string cursor;                // letters and digits; empty on the last page
+  std::vector<UnfitRow> unfit = {};  // only after Query::SkipUnfit(); they count for the limit
 };
 
 struct InsertOptions {
@@ -93,7 +103,7 @@ class TableCalls {
   // The rows refer to the text in `answer`.
   [[nodiscard]] std::vector<StoredRow> RowsOf(const QueryResult& answer,
                                               const std::vector<Number>& inserts) const;
-  // Returns the error with the row in front.
+  // Returns the error with the row in front, and with the row's key in its details.
   [[nodiscard]] Status NameRowIn(const Status& error, const RowId& id) const;
 
   Number Insert(Transaction& txn, const RowId* id, EncodedRow row, InsertOptions options) const;
@@ -126,12 +136,12 @@ Result<T> DecodeRow(const TableCalls& table, const StoredRow& row) {
 }
 
 template <class T>
-Result<std::optional<T>> DecodeFirstRow(const TableCalls& table, const QueryResult& answer,
-                                        const std::vector<Number>& inserts) {
+Result<Optional<T>> DecodeFirstRow(const TableCalls& table, const QueryResult& answer,
+                                   const std::vector<Number>& inserts) {
   const std::vector<StoredRow> rows = table.RowsOf(answer, inserts);
   if (rows.empty()) return std::nullopt;
   KEEL_ASSIGN_OR_RETURN(T value, DecodeRow<T>(table, rows[0]));
-  return std::optional<T>(std::in_place, std::move(value));
+  return Optional<T>(std::in_place, std::move(value));
 }
 
 }  // namespace internal
@@ -160,7 +170,7 @@ class RowRead {
     while (values.size() < ids_.size()) {
       auto value = internal::DecodeFirstRow<T>(table_, read.answers[(*next)++], read.inserts);
       if (error->ok()) *error = value.status();
-      values.push_back(value.ok() ? std::move(*value) : std::optional<T>());
+      values.push_back(value.ok() ? std::move(*value) : Optional<T>());
     }
     if constexpr (kIsList) {
       return values;

@@ -1,7 +1,7 @@
 // Runs a function that reads and writes typed values as if no other client existed.
 //
 //   Status paid = Transact(kv, [&](Transaction& txn) -> Status {
-//     KEEL_ASSIGN_OR_RETURN(std::optional<int> balance, txn.Get<int>("balance/ann"));
+//     KEEL_ASSIGN_OR_RETURN(Optional<int> balance, txn.Get<int>("balance/ann"));
 //     if (balance.value_or(0) < price) return FailedPrecondition("not enough money");
 //     txn.Put("balance/ann", *balance - price);
 //     txn.Add("balance/shop", price);
@@ -47,7 +47,7 @@ class KeyPart {
   }
   // NOLINTEND(google-explicit-constructor)
 
-  [[nodiscard]] const std::string& text() const { return text_; }
+  [[nodiscard]] std::string text() const { return text_; }
 
  private:
   std::string text_;
@@ -56,9 +56,11 @@ class KeyPart {
 namespace internal {
 
 // These convert between the end of a row's key, its number, and the text of its id (RowId).
-[[nodiscard]] int64_t KeyPartToNumber(std::string_view key_part);
+[[nodiscard]] std::optional<int64_t> KeyPartToNumber(std::string_view key_part);
 [[nodiscard]] std::string KeyPartToId(std::string_view key_part);
 [[nodiscard]] std::string IdToKeyPart(std::string_view id);
+// Throws an Error if there is no number.
+[[nodiscard]] int64_t RequireNumber(std::optional<int64_t> number, std::string_view id);
 
 }  // namespace internal
 
@@ -67,8 +69,10 @@ struct Row {
   std::string id;  // the rest of the key after the listed prefix
   T value;
 
-  // The id as a number; 0 if it is none.
-  [[nodiscard]] int64_t number() const { return internal::KeyPartToNumber(id); }
+  // The id as a number. Throws an Error if it is none, or does not fit.
+  [[nodiscard]] int64_t number() const {
+    return internal::RequireNumber(internal::KeyPartToNumber(id), id);
+  }
 };
 
 struct ListOptions {
@@ -118,7 +122,7 @@ Result<std::vector<std::optional<T>>> DecodeValues(const ReadResult& read) {
   return values;
 }
 template <class T>
-Result<std::optional<T>> DecodeFirstValue(const ReadResult& read) {
+Result<Optional<T>> DecodeFirstValue(const ReadResult& read) {
   KEEL_ASSIGN_OR_RETURN(std::vector<std::optional<T>> values, DecodeValues<T>(read));
   return std::move(values.front());
 }
@@ -136,7 +140,7 @@ class Transaction {
   Transaction(const Transaction&) = delete;
   Transaction& operator=(const Transaction&) = delete;
 
-  // Returns a Result<std::optional<T>>, which holds nothing if the key does not exist.
+  // Returns a Result<Optional<T>>, which holds nothing if the key does not exist.
   template <class T = std::string, class Token = Blocking>
   auto Get(std::string key, Token&& token = {}) {
     return Fetch(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,

@@ -84,6 +84,10 @@ struct Compared {
   }
 };
 
+// A literal 0 would become a null pointer to text. Use NumberOf(), or write "0".
+bool operator==(const Compared<std::string>&, std::nullptr_t) = delete;
+bool operator<=>(const Compared<std::string>&, std::nullptr_t) = delete;
+
 [[nodiscard]] Compared<uint64_t> VersionOf(KeyRange range);
 [[nodiscard]] Compared<Revision> CreateRevisionOf(KeyRange range);
 [[nodiscard]] Compared<Revision> ModRevisionOf(KeyRange range);
@@ -174,13 +178,21 @@ struct TxnResult {
   std::vector<Answer> answers;
 
   // The result of one step. It is empty if the list that ran has no such step at that position.
-  [[nodiscard]] const GetResult& Get(size_t step) const;
-  [[nodiscard]] const PutResult& Put(size_t step) const;
-  [[nodiscard]] const DeleteResult& Delete(size_t step) const;
-  [[nodiscard]] const AddResult& Add(size_t step) const;
-  [[nodiscard]] const InsertResult& Insert(size_t step) const;
-  [[nodiscard]] const UpdateResult& Update(size_t step) const;
-  [[nodiscard]] const QueryResult& Query(size_t step) const;
+  [[nodiscard]] const GetResult& Get(size_t step) const&;
+  [[nodiscard]] const PutResult& Put(size_t step) const&;
+  [[nodiscard]] const DeleteResult& Delete(size_t step) const&;
+  [[nodiscard]] const AddResult& Add(size_t step) const&;
+  [[nodiscard]] const InsertResult& Insert(size_t step) const&;
+  [[nodiscard]] const UpdateResult& Update(size_t step) const&;
+  [[nodiscard]] const QueryResult& Query(size_t step) const&;
+  // A temporary returns copies, so that `for (auto& each : Commit().value().Get(0).kvs)` is safe.
+  [[nodiscard]] GetResult Get(size_t step) const&& { return Get(step); }
+  [[nodiscard]] PutResult Put(size_t step) const&& { return Put(step); }
+  [[nodiscard]] DeleteResult Delete(size_t step) const&& { return Delete(step); }
+  [[nodiscard]] AddResult Add(size_t step) const&& { return Add(step); }
+  [[nodiscard]] InsertResult Insert(size_t step) const&& { return Insert(step); }
+  [[nodiscard]] UpdateResult Update(size_t step) const&& { return Update(step); }
+  [[nodiscard]] QueryResult Query(size_t step) const&& { return Query(step); }
 };
 
 }  // namespace keel

@@ -4,7 +4,9 @@
 #pragma once
 
 #include <compare>
+#include <concepts>
 #include <cstdint>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -95,5 +97,60 @@ T OrThrow(Result<T> result) {
   OrThrow(result.status());
   return std::move(*result);
 }
+
+namespace internal {
+[[noreturn]] void ThrowNoValue();
+}  // namespace internal
+
+// A value that may be missing, such as a row. Unlike its base class, it throws an Error of the kind
+// kNotFound if a program takes a missing value, and a temporary one returns no reference to itself.
+template <class T>
+class Optional : public std::optional<T> {
+  using Base = std::optional<T>;
+
+ public:
+  using Base::Base;
+  // NOLINTNEXTLINE(google-explicit-constructor): the two types mean the same.
+  Optional(Base plain) : Base(std::move(plain)) {}
+
+  // For a bool, a reader could take this for the value.
+  explicit operator bool() const
+    requires(!std::same_as<T, bool>)
+  {
+    return this->has_value();
+  }
+  [[nodiscard]] T& value() & { return const_cast<T&>(std::as_const(*this).value()); }
+  [[nodiscard]] const T& value() const& {
+    if (!this->has_value()) internal::ThrowNoValue();
+    return Base::operator*();
+  }
+  [[nodiscard]] T value() && { return std::move(value()); }
+  [[nodiscard]] T& operator*() & { return value(); }
+  [[nodiscard]] const T& operator*() const& { return value(); }
+  [[nodiscard]] T operator*() && { return std::move(value()); }
+  T* operator->() & { return &value(); }
+  const T* operator->() const& { return &value(); }
+  // As for a Result, applications cannot write `for (auto& each : OrThrow(Get())->lines)`.
+  T* operator->() && {
+#ifdef KEEL_IN_APPLICATION
+    static_assert(sizeof(T) == 0, "-> of a temporary optional can dangle: write .value().member");
+#endif
+    return &value();
+  }
+};
+
+// The standard's operators would take an Optional for the value of the other side.
+#define KEEL_COMPARE_(op, Left, Right)                                                         \
+  template <class T, class U>                                                                  \
+  bool operator op(const Left<T>& a, const Right<U>& b) {                                      \
+    return static_cast<const std::optional<T>&>(a) op static_cast<const std::optional<U>&>(b); \
+  }
+KEEL_COMPARE_(==, Optional, Optional)
+KEEL_COMPARE_(==, Optional, std::optional)
+KEEL_COMPARE_(==, std::optional, Optional)
+KEEL_COMPARE_(!=, Optional, Optional)
+KEEL_COMPARE_(!=, Optional, std::optional)
+KEEL_COMPARE_(!=, std::optional, Optional)
+#undef KEEL_COMPARE_
 
 }  // namespace keel

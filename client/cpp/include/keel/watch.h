@@ -97,7 +97,7 @@ class Watcher {
         std::forward<Token>(token), source());
   }
   // Like Next(), but returns nothing if no batch arrives within the timeout.
-  using MaybeBatch = Result<std::optional<WatchBatch>>;
+  using MaybeBatch = Result<Optional<WatchBatch>>;
   [[nodiscard]] MaybeBatch NextFor(Milliseconds timeout);
   template <class Token>
   auto NextFor(Milliseconds timeout, Token&& token) & {

@@ -1,4 +1,5 @@
 // The samples of ../values_test.py in the types of C++.
+#include <chrono>
 #include <cmath>
 #include <map>
 #include <vector>
@@ -9,8 +10,10 @@ namespace keel::driver {
 
 namespace {
 
+using namespace std::chrono_literals;
+
 enum class Colour : uint8_t { kRed, kGreen };
-NLOHMANN_JSON_SERIALIZE_ENUM(Colour, {{Colour::kRed, "RED"}, {Colour::kGreen, "GREEN"}})
+KEEL_ENUM(Colour, {kRed, "RED"}, {kGreen, "GREEN"})
 
 struct SampleRecord {
   std::string text;
@@ -19,12 +22,12 @@ struct SampleRecord {
   uint64_t big{};
   double real{};
   std::string decimal;
-  std::string bytes;
+  std::vector<uint8_t> bytes;
   Colour colour{};
-  std::string time;
-  std::string utc;
-  std::string date;
-  int64_t duration{};
+  std::string time;  // only a text keeps the offset
+  std::chrono::sys_seconds utc;
+  std::chrono::year_month_day date{};
+  std::chrono::milliseconds duration{};
   std::string uuid;
   std::vector<std::string> list;
   std::vector<std::string> empty;
@@ -41,24 +44,24 @@ KEEL_JSON(SampleRecord, text, flag, integer, big, real, decimal, bytes, colour, 
 Json RunOnSample(const Kv& kv, const std::string& key, const Json& request) {
   const auto run = [&]<class T>(const T& value) -> Json {
     if (request.at("op") == "put_sample") {
-      Unwrap(kv.Put(key, Unwrap(Codec<T>::Encode(value))));
+      Unwrap(kv.Put(key, value));
       return Json::object();
     }
-    const std::string stored = Unwrap(kv.Get(key)).value_or(KeyValue()).value;
-    return {{"is_equal", Unwrap(internal::DecodeValue<T>(key, stored)) == value}};
+    return {{"is_equal", Unwrap(kv.Get<T>(key)).value() == value}};
   };
+  const std::chrono::sys_days day = 2024y / 5 / 6;
   const SampleRecord record{.text = "\"é\" <😀>",
                             .flag = true,
                             .integer = 9007199254740993,
                             .big = UINT64_MAX,
                             .real = 0.1,
                             .decimal = "12345678901234567890.10",
-                            .bytes = "/wD+",
+                            .bytes = {0xff, 0, 0xfe},
                             .colour = Colour::kGreen,
                             .time = "2024-05-06T07:08:09.123456+02:00",
-                            .utc = "2024-05-06T07:08:00Z",
-                            .date = "2024-05-06",
-                            .duration = 90'500'000'000,
+                            .utc = day + 7h + 8min,
+                            .date = day,
+                            .duration = 90'500ms,
                             .uuid = "123e4567-e89b-12d3-a456-426614174000",
                             .list = {"a", "b"},
                             .map = {{7, Colour::kGreen}}};
@@ -68,14 +71,19 @@ Json RunOnSample(const Kv& kv, const std::string& key, const Json& request) {
   if (name == "integer") return run(record.integer);
   if (name == "big") return run(record.big);
   if (name == "real") return run(record.real);
-  if (name == "bytes") return run(std::string("\xff\0\xfe", 3));
+  if (name == "bytes") return run(record.bytes);
   if (name == "colour") return run(record.colour);
+  if (name == "time" && request.at("op") == "get_sample") {
+    return run(std::chrono::system_clock::time_point(day + 5h + 8min + 9s + 123456us));
+  }
+  if (name == "utc") return run(record.utc);
+  if (name == "date") return run(record.date);
   if (name == "duration") return run(record.duration);
   if (name == "list") return run(record.list);
   if (name == "empty") return run(record.empty);
   if (name == "map") return run(record.map);
   if (name == "nothing") return run(Json());
-  if (name == "now") return run(std::string("2025-01-02T03:04:05.123456789Z"));
+  if (name == "now") return run(std::chrono::system_clock::now());
   if (name == "nan") return run(std::nan(""));
   if (name == "nested_nan") return run(std::vector<double>{std::nan("")});
   if (name == "nested_broken_text") return run(std::vector<std::string>{"\xff"});

@@ -182,10 +182,10 @@ class ProgramRun {
   }
   [[nodiscard]] Json ShowId(const RowId& id) const {
     if (id.reference()) return ShowReference(*id.reference());
-    return id.number() != 0 || id.text() == "0" ? Json(id.number()) : Json(id.text());
+    return id.is_number() ? Json(id.number()) : Json(id.text());
   }
   [[nodiscard]] Json ShowValue(const TableRow<Json>& row) const {
-    Json value = row.references.empty() ? Unwrap(row.value) : row.value_with_zeros.value();
+    Json value = row.value;
     for (const auto& [field, reference] : row.references) value[field] = ShowReference(reference);
     return value;
   }

@@ -51,7 +51,7 @@ awaitable<void> Users(Kv kv) {
   if (ErrorKindOf(second) == ErrorKind::kAlreadyExists) std::cout << "the e-mail is taken\n";
   const auto found =
       co_await users.Query(kv.WithTimeout(1min), Where(&User::email, "ann@example.com"), kOrThrow);
-  std::cout << "found " << found.rows.at(0).value->name << "\n";
+  std::cout << "found " << found.rows.at(0).value.name << "\n";
 }
 
 awaitable<Result<Reference>> Sell(Kv kv, std::string user, std::string request) {
@@ -84,7 +84,7 @@ awaitable<void> Orders(Kv kv) {
   if (IsOutOfBounds((co_await Sell(kv, "bob", "late")).status())) std::cout << "sold out\n";
   const auto page =
       co_await orders.Query(kv, Where(&Order::user, "ann").Descending().Limit(20), kOrThrow);
-  for (const auto& row : page.rows) std::cout << row.number() << " " << row.value->item << "\n";
+  for (const auto& row : page.rows) std::cout << row.number() << " " << row.value.item << "\n";
 }
 
 awaitable<void> Logins(Kv kv) {

@@ -98,8 +98,9 @@ TEST(JsonCodec, AValueThatItsTypeWouldChangeIsRefused) {
 }
 
 enum class Colour : uint8_t { kRed, kGreen, kNameless };
-NLOHMANN_JSON_SERIALIZE_ENUM(Colour, {{Colour::kRed, "RED"}, {Colour::kGreen, "GREEN"}})
+KEEL_ENUM(Colour, {kRed, "RED"}, {kGreen, "GREEN"})
 enum class Size : uint8_t { kSmall, kLarge };
+KEEL_ENUM_AS_NUMBER(Size)
 struct Tree {
   std::vector<Tree> children;
   std::map<Colour, Size> sizes;

@@ -1,3 +1,3 @@
-foreach(folder flags etcd_import libkeel_archive keelctl waldump)
+foreach(folder flags etcd_import keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

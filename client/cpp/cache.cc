@@ -21,6 +21,8 @@ class Cache::State : public std::enable_shared_from_this<State> {
   [[nodiscard]] uint64_t misses() const { return misses_; }
 
   [[nodiscard]] std::optional<std::string> Find(const std::string& key) {
+    // No watch keeps the values of a forked child current.
+    if (core()->process().IsForked()) return std::nullopt;
     const MutexLock lock(&mutex_);
     const auto found = values_.find(key);
     ++(found == values_.end() ? misses_ : hits_);
@@ -78,7 +80,7 @@ class Cache::State : public std::enable_shared_from_this<State> {
   const size_t values_max_;
   std::atomic<uint64_t> hits_ = 0;
   std::atomic<uint64_t> misses_ = 0;
-  Mutex mutex_;
+  ForkSafeMutex mutex_;
   std::unordered_map<std::string, std::string> values_ KEEL_GUARDED_BY(mutex_);
   // The watch will report all changes after this revision; none while there is no watch.
   Revision watched_;

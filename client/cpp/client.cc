@@ -1,7 +1,5 @@
 #include "keel/client.h"
 
-#include <tuple>
-
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
 
@@ -16,18 +14,26 @@ Client::Client(std::unique_ptr<Dispatcher> core) : Kv(View(core.get())), core_(s
 // A suspended coroutine may still hold a lock or a watch, and its io_context may end later than the
 // client. The closed dispatcher then stays until the process ends.
 Client::~Client() {
-  if (!core_->Close()) std::ignore = core_.release();
+  if (core_->process().IsForked() || !core_->Close()) KeepForever(core_.release());
 }
 
-Status Client::status() const { return core_->status(); }
+Status Client::status() const {
+  return core_->process().IsForked() ? core_->process().Check() : core_->status();
+}
 
 std::vector<Client::Endpoint> Client::Endpoints() const { return core_->Endpoints(); }
 
-void Client::Run() { core_->executor().Run(); }
+void Client::Run() {
+  if (!core_->process().IsForked()) core_->executor().Run();
+}
 
-void Client::RunReady() { core_->executor().RunReady(); }
+void Client::RunReady() {
+  if (!core_->process().IsForked()) core_->executor().RunReady();
+}
 
-void Client::Stop() { core_->executor().Stop(); }
+void Client::Stop() {
+  if (!core_->process().IsForked()) core_->executor().Stop();
+}
 
 View::View(Dispatcher* client)
     : core(client),
@@ -35,13 +41,15 @@ View::View(Dispatcher* client)
       timeout(core->options().timeout),
       read(core->options().read) {}
 
+const ClientObserver& ObserverOf(const View& view) { return view.core->options().observer; }
+
 void Operation::Cancel() const {
   if (instead != nullptr) return instead->CancelOperation();
   if (core != nullptr && number != 0) core->Cancel(number);
 }
 
 Status internal::CheckMayWait(const Dispatcher& core) {
-  if (!core.IsCurrent()) return {};
+  if (!core.IsCurrent()) return core.process().Check();
   return FailedPrecondition(
       "a blocking operation was called on the client's I/O thread, where it would wait for "
       "itself: pass a completion token instead");

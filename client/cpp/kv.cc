@@ -46,6 +46,11 @@ bool ReadsRange(const Txn& txn) {
          std::ranges::any_of(txn.else_steps(), reads_range);
 }
 
+bool HasFailedConditions(const std::string& reply) {
+  api::TxnResponse response;
+  return response.ParseFromString(reply) && !response.succeeded();
+}
+
 template <class Answer>
 Done<Result<Answer>> ExplainKeelTxnErrors(std::string prefix, Done<Result<Answer>> done) {
   return [prefix = std::move(prefix), done = std::move(done)](Result<Answer> answer) mutable {
@@ -69,6 +74,12 @@ Kv Kv::WithPrefix(std::string_view prefix) const {
 Kv Kv::WithTimeout(Milliseconds timeout) const {
   Kv copy = *this;
   copy.view_.timeout = timeout;
+  return copy;
+}
+
+Kv Kv::WithTraceParent(std::string_view header) const {
+  Kv copy = *this;
+  copy.view_.traceparent = header;
   return copy;
 }
 
@@ -148,9 +159,11 @@ Operation Kv::StartDelete(DeleteRequest request, Done<Result<DeleteResult>> done
 
 Operation Kv::StartCommit(Txn request, Done<Result<TxnResult>> done) const {
   const bool needs_keel = NeedsKeel(request);
+  const bool reads_only = ReadsOnly(request);
   const Method method{.path = needs_keel ? kKeelTxnPath : kEtcdTxnPath,
-                      .retry = ReadsOnly(request) ? Retry::kRead : Retry::kOnce,
-                      .length = ReadsRange(request) ? Length::kLong : Length::kShort};
+                      .retry = reads_only ? Retry::kRead : Retry::kOnce,
+                      .length = ReadsRange(request) ? Length::kLong : Length::kShort,
+                      .shows_conflict = reads_only ? nullptr : HasFailedConditions};
   if (needs_keel) done = ExplainKeelTxnErrors(view_.prefix, std::move(done));
   return StartCall<api::TxnResponse>(view_, method, ForWrites(), Encode(view_.prefix, request),
                                      std::move(done),

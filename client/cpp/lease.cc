@@ -150,7 +150,7 @@ Lease::Lease(const Kv& kv, LeaseId id, LeaseOptions options, uint64_t renewed_us
   state_->home = HomeCluster(cluster_id);
   state_->certain_until_us = renewed_us + ToUs(options.ttl);
   state_->ttl_us = std::min(kFirstTtlUs, ToUs(options.ttl));
-  state_->core->executor().Post([state = state_] { state->Start(); });
+  state_->core->Defer([state = state_] { state->Start(); });
 }
 
 Lease::Lease(Lease&& other) noexcept = default;
@@ -168,7 +168,7 @@ Lease::~Lease() { (void)End(kReleaseTimeout); }
 LeaseId Lease::id() const { return state_ == nullptr ? LeaseId() : state_->id; }
 
 bool Lease::alive() const {
-  if (state_ == nullptr || state_->lost) return false;
+  if (state_ == nullptr || state_->lost || state_->core->process().IsForked()) return false;
   return state_->core->NowUs() < state_->certain_until_us;
 }
 
@@ -194,8 +194,8 @@ Status Lease::End(std::optional<Milliseconds> timeout) {
 Operation Lease::StartRevoke(std::optional<Milliseconds> timeout, Done<Status> done) {
   const std::shared_ptr<State> state = std::move(state_);
   if (state != nullptr) state->End();
-  if (state == nullptr || state->gone) {
-    done({});
+  if (state == nullptr || state->gone || state->core->process().IsForked()) {
+    done(state == nullptr ? Status() : state->core->process().Check());
     return {};
   }
   return Leases(timeout ? state->kv.WithTimeout(*timeout) : state->kv)

@@ -43,7 +43,9 @@ class Lock::Holder {
 
   [[nodiscard]] Milliseconds timeout() const { return kv_.view().timeout; }
   [[nodiscard]] LossMonitor& monitor() const { return *monitor_; }
-  [[nodiscard]] bool alive() const { return !monitor_->is_lost() && (!lease_ || lease_->alive()); }
+  [[nodiscard]] bool alive() const {
+    return !process().IsForked() && !monitor_->is_lost() && (!lease_ || lease_->alive());
+  }
 
   Status Release(bool is_destructor) {
     return AwaitRelease(*kv_.view().core, is_destructor, [&](Done<Status> done) {
@@ -53,6 +55,10 @@ class Lock::Holder {
 
   Operation StartRelease(Milliseconds timeout, Done<Status> done) {
     is_released_ = true;
+    if (process().IsForked()) {
+      done(process().Check());
+      return {};
+    }
     monitor_->Close();
     const View view = kv_.WithTimeout(timeout).view();
     return SendUnlock(view, key_,
@@ -68,6 +74,8 @@ class Lock::Holder {
   }
 
  private:
+  [[nodiscard]] const HomeProcess& process() const { return kv_.view().core->process(); }
+
   const Kv kv_;
   const Dispatcher::Pin pin_ = kv_.view().core->pin();
   const std::string key_;

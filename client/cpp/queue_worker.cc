@@ -1,6 +1,7 @@
 #include "keel/queue_worker.h"
 
 #include <algorithm>
+#include <atomic>
 #include <deque>
 #include <mutex>
 #include <optional>
@@ -31,9 +32,7 @@ SettleRequest SettlementOf(const std::string& queue, const StoredTask& task) {
 // The state that the slots of one worker share on the I/O thread.
 struct WorkerState {
   void Report(const std::string& context, const Status& error) const {
-    const Status status = error.WithContext("queue " + request.queue + ": " + context);
-    const auto& on_error = request.kv.view().core->options().on_worker_error;
-    on_error ? on_error(status) : PrintWarning(status.ToString());
+    Warn(request.kv.view(), "queue " + request.queue + ": " + context, error);
   }
 
   internal::WorkRequest request;
@@ -141,15 +140,55 @@ class WorkerSlot final : public Steps {
   TimerId extension_timer_;
 };
 
-struct WorkerSlots final : Cancellable {
-  void CancelOperation() override {
-    for (const Operation& slot : slots) slot.Cancel();
+}  // namespace
+
+// The slots of one worker. Any thread may call the methods.
+class WorkerSlots final : public Cancellable {
+ public:
+  WorkerSlots(internal::WorkRequest request, TaskRunner run, Done<Status> done)
+      : core_(request.kv.view().core), stop_timeout_(request.options.stop_timeout) {
+    View view = request.kv.view();
+    if (const Status forked = core_->process().Check(); !forked.ok()) {
+      Warn(view, "queue " + request.queue + ": cannot start a worker", forked);
+      done(forked);
+      return;
+    }
+    view.is_abandoned = is_abandoned_;
+    request.kv = Kv(std::move(view));
+    Milliseconds& claim = request.options.claim;
+    claim = claim.count() > 0 ? ClampDuration(claim) : WorkOptions().claim;
+    const size_t count = std::max<size_t>(request.options.workers, 1);
+    const auto worker = std::make_shared<WorkerState>(WorkerState{.request = std::move(request),
+                                                                  .run = std::move(run),
+                                                                  .done = std::move(done),
+                                                                  .slots = count});
+    for (size_t i = 0; i < count; ++i)
+      slots_.push_back(std::make_shared<WorkerSlot>(worker)->Start());
   }
 
-  std::vector<Operation> slots;
-};
+  void StopClaiming() const {
+    for (const Operation& slot : slots_) slot.Cancel();
+  }
+  // Ends the worker's calls, and all later ones.
+  void Abandon() const {
+    *is_abandoned_ = true;
+    core_->Defer([core = core_] { core->EndAbandonedCalls(); });
+  }
+  void CancelOperation() override {
+    StopClaiming();
+    if (!stop_timeout_.has_value() || core_->process().IsForked()) return;
+    core_->executor().PostAfter(ToUs(*stop_timeout_), [core = core_, flag = is_abandoned_] {
+      *flag = true;
+      core->EndAbandonedCalls();
+    });
+  }
 
-}  // namespace
+ private:
+  Dispatcher* const core_;
+  const std::optional<Milliseconds> stop_timeout_;
+  const std::shared_ptr<std::atomic<bool>> is_abandoned_ = std::make_shared<std::atomic<bool>>();
+  std::vector<Operation> slots_;
+};
 
 TaskRun::TaskRun(const WorkRequest& work, StoredTask claimed, Done<Status> on_end)
     : task(std::move(claimed)),
@@ -170,21 +209,15 @@ void TaskRun::Report(const std::exception_ptr& thrown, Status status) {
 }
 
 Operation internal::StartWork(const WorkRequest& request, TaskRunner run, Done<Status> done) {
-  const size_t count = std::max<size_t>(request.options.workers, 1);
-  const auto worker = std::make_shared<WorkerState>(WorkerState{
-      .request = request, .run = std::move(run), .done = std::move(done), .slots = count});
-  Milliseconds& claim = worker->request.options.claim;
-  claim = claim.count() > 0 ? ClampDuration(claim) : WorkOptions().claim;
-  const auto all = std::make_shared<WorkerSlots>();
-  for (size_t i = 0; i < count; ++i)
-    all->slots.push_back(std::make_shared<WorkerSlot>(worker)->Start());
-  return {.instead = all};
+  return {.instead = std::make_shared<WorkerSlots>(request, std::move(run), std::move(done))};
 }
 
 class QueueWorker::Threads {
  public:
   Threads(const internal::WorkRequest& request, std::function<Status(TaskRun&)> run)
-      : run_(std::move(run)), pin_(request.kv.view().core->pin()) {
+      : run_(std::move(run)),
+        stop_timeout_(request.options.stop_timeout),
+        pin_(request.kv.view().core->pin()) {
     for (size_t i = 0; i < std::max<size_t>(request.options.workers, 1); ++i) {
       threads_.emplace_back([this] { RunTasks(); });
     }
@@ -193,25 +226,45 @@ class QueueWorker::Threads {
       tasks_.push_back(task);
       wake_.NotifyOne();
     };
-    work_ = StartWork(request, add, [this](const Status& /*end*/) {
+    slots_ = std::make_unique<WorkerSlots>(request, add, [this](const Status& /*end*/) {
       const MutexLock lock(&mutex_);
       has_ended_ = true;
       wake_.NotifyAll();
+      ended_.NotifyAll();
     });
   }
   Threads(const Threads&) = delete;
   Threads& operator=(const Threads&) = delete;
-  ~Threads() { Stop(); }
+  ~Threads() {
+    Stop(std::nullopt);
+    Join();
+  }
 
-  void Stop() {
-    std::call_once(stop_once_, [this] {
-      work_.Cancel();
+  bool Stop(std::optional<Milliseconds> timeout) {
+    if (process_.IsForked()) return true;
+    if (!timeout.has_value()) timeout = stop_timeout_;
+    const auto deadline =
+        ConditionVariable::After(ClampDuration(timeout.value_or(Milliseconds::max())));
+    MutexLock lock(&mutex_);
+    if (!has_ended_) slots_->StopClaiming();
+    while (!has_ended_ && ended_.WaitUntil(&mutex_, deadline)) continue;
+    if (!has_ended_) {
+      slots_->Abandon();
+      return false;
+    }
+    lock.Unlock();
+    Join();
+    return true;
+  }
+
+ private:
+  void Join() {
+    std::call_once(join_once_, [this] {
       for (std::thread& thread : threads_) thread.join();
       pin_ = nullptr;
     });
   }
 
- private:
   // Returns null once the worker has ended.
   std::shared_ptr<TaskRun> Take() {
     const MutexLock lock(&mutex_);
@@ -233,27 +286,34 @@ class QueueWorker::Threads {
   }
 
   const std::function<Status(TaskRun&)> run_;
+  const std::optional<Milliseconds> stop_timeout_;
+  const HomeProcess process_;
   Dispatcher::Pin pin_;  // Stop() uses the dispatcher, even if the worker has ended
   Mutex mutex_;
   ConditionVariable wake_;
+  ConditionVariable ended_;
   // It holds at most one task for each thread.
   std::deque<std::shared_ptr<TaskRun>> tasks_ KEEL_GUARDED_BY(mutex_);
   bool has_ended_ KEEL_GUARDED_BY(mutex_) = false;
 
-  std::once_flag stop_once_;
+  std::once_flag join_once_;
   std::vector<std::thread> threads_;
-  Operation work_;
+  std::unique_ptr<WorkerSlots> slots_;
 };
 
 QueueWorker::QueueWorker(const internal::WorkRequest& request, std::function<Status(TaskRun&)> run)
-    : threads_(std::make_unique<Threads>(request, std::move(run))) {}
+    : threads_(MakeForThisProcess<Threads>(request, std::move(run))) {}
 
 QueueWorker::QueueWorker(QueueWorker&& other) noexcept = default;
 QueueWorker& QueueWorker::operator=(QueueWorker&& other) noexcept = default;
 QueueWorker::~QueueWorker() = default;
 
 void QueueWorker::Stop() {
-  if (threads_ != nullptr) threads_->Stop();
+  if (threads_ != nullptr) threads_->Stop(std::nullopt);
+}
+
+bool QueueWorker::Stop(Milliseconds timeout) {
+  return threads_ == nullptr || threads_->Stop(timeout);
 }
 
 }  // namespace keel

@@ -9,6 +9,10 @@ Status internal::UnreadableResponse(Retry retry) {
                                Internal("the server's response is not a valid Protobuf message"));
 }
 
+void WrapChannels(Options* options, ChannelWrapper wrap) {
+  options->test_hooks = std::make_shared<internal::TestHooks>(internal::TestHooks{std::move(wrap)});
+}
+
 Operation StartRaw(const Client& client, const std::string& path, std::string request,
                    const RawOptions& options, Done<Result<std::string>> done) {
   Dispatcher* const core = client.core();

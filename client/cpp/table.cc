@@ -60,12 +60,13 @@ Result<bool> AreIndexesComplete(const TableDefinition& wanted, const api::Table&
   return are_complete;
 }
 
-void WarnOfDroppedIndexes(const TableDefinition& wanted, const api::Table& table) {
+void WarnOfDroppedIndexes(const View& view, const TableDefinition& wanted,
+                          const api::Table& table) {
   for (const TableIndex& declared : wanted.indexes) {
     const auto is_same = [&](const api::Index& each) { return IsSameIndex(declared, each); };
     if (std::ranges::any_of(table.indexes(), is_same)) continue;
-    PrintWarning("the index on " + Join(declared.fields, ",") + " of '" + wanted.name +
-                 "' was dropped: remove it from the program, or call RebuildIndexes()");
+    Warn(view, "the index on " + Join(declared.fields, ",") + " of '" + wanted.name +
+                   "' was dropped: remove it from the program, or call RebuildIndexes()");
   }
 }
 
@@ -74,7 +75,7 @@ class TableCreation final : public Steps {
  public:
   TableCreation(View view, TableDefinition table, Done<Status> done)
       : Steps(view.core),
-        view_(std::move(view)),
+        view_(internal::InCurrentTrace(std::move(view))),
         table_(std::move(table)),
         done_(std::move(done)) {}
 
@@ -107,7 +108,7 @@ class TableCreation final : public Steps {
     const Result<bool> are_complete = AreIndexesComplete(table_, reply->tables(0));
     if (!are_complete.ok()) return done_(are_complete.status());
     if (*are_complete) {
-      WarnOfDroppedIndexes(table_, reply->tables(0));
+      WarnOfDroppedIndexes(view_, table_, reply->tables(0));
       return done_({});
     }
     Pause(kIndexPollInterval, [this] {
@@ -130,7 +131,7 @@ class ClaimRounds final : public Steps {
 
   ClaimRounds(View view, const ClaimRequest& request, Done<Answer> done)
       : Steps(view.core),
-        view_(std::move(view)),
+        view_(internal::InCurrentTrace(std::move(view))),
         deadline_(std::chrono::steady_clock::now() + ClampDuration(request.options.timeout)),
         done_(std::move(done)) {
     api::ClaimRequest* const claim = claim_.add_success()->mutable_request_claim();

@@ -35,7 +35,9 @@ Status OverlapError() {
 
 struct Transaction::State {
   State(Kv keys, std::optional<SettleRequest> last)
-      : kv(std::move(keys)), finish(std::move(last)) {}
+      : kv(ObserverOf(keys.view()).traceparent ? Kv(internal::InCurrentTrace(keys.view()))
+                                               : std::move(keys)),
+        finish(std::move(last)) {}
 
   [[nodiscard]] const View& view() const { return kv.view(); }
   // Returns nothing if there is no timeout.
@@ -99,11 +101,12 @@ struct Transaction::State {
     return std::nullopt;
   }
 
-  Operation Send(Txn txn, Done<Result<TxnResult>> done) const {
+  // `from` is `kv`, or a copy of it in the trace of the caller.
+  Operation Send(const Kv& from, Txn txn, Done<Result<TxnResult>> done) const {
     const std::optional<Milliseconds> left = TimeLeft();
     const Milliseconds timeout =
         left ? std::max(*left, std::min(kCallTimeoutMin, view().timeout)) : Milliseconds(0);
-    return kv.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
+    return from.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
   }
 
   void OnReply(bool is_preview, const Result<TxnResult>& reply) {
@@ -146,7 +149,7 @@ struct Transaction::State {
     while (std::optional<Txn> txn = Advance(read, &rows)) {
       OnReply(read != nullptr,
               internal::Await<Result<TxnResult>>(*view().core, [&](Done<Result<TxnResult>> done) {
-                Send(std::move(*txn), std::move(done));
+                Send(kv, std::move(*txn), std::move(done));
               }));
     }
     return rows;
@@ -175,6 +178,7 @@ class Transaction::AsyncRun final : public Steps {
   AsyncRun(std::shared_ptr<State> state, std::optional<internal::ReadRequest> read, Done<Rows> done)
       : Steps(state->view().core),
         state_(std::move(state)),
+        kv_(internal::InCurrentTrace(state_->view())),
         read_(std::move(read)),
         done_(std::move(done)),
         overlaps_(state_->is_busy.exchange(true)) {
@@ -191,7 +195,7 @@ class Transaction::AsyncRun final : public Steps {
       state_->Fail(CancelledError());
       return End(state_->failure);
     }
-    running_ = state_->Send(std::move(*txn), Then([this](const Result<TxnResult>& reply) {
+    running_ = state_->Send(kv_, std::move(*txn), Then([this](const Result<TxnResult>& reply) {
                               state_->OnReply(read_.has_value(), reply);
                               Begin();
                             }));
@@ -202,6 +206,7 @@ class Transaction::AsyncRun final : public Steps {
   }
 
   const std::shared_ptr<State> state_;
+  const Kv kv_;
   const std::optional<internal::ReadRequest> read_;
   Done<Rows> done_;
   const bool overlaps_;

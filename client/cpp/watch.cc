@@ -5,7 +5,7 @@
 namespace keel {
 
 Watcher::Watcher(const Kv& kv, WatchRequest request, OnBatch on_batch)
-    : state_(std::make_shared<State>(kv.view(), std::move(request), std::move(on_batch))) {
+    : state_(MakeForThisProcess<State>(kv.view(), std::move(request), std::move(on_batch))) {
   state_->Start();
 }
 

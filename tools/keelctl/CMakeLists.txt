@@ -2,7 +2,7 @@
 keel_optimise_little()
 find_library(KEEL_TOML tomlplusplus REQUIRED)
 keel_library(keelctl_lib LINKS ${KEEL_TOML}
-             DEPS keel_client document net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore
+             DEPS keel_client document net api kv base_fs base_process backup backup_s3 restore etcd_restore
                   auth console net_services
              EXCLUDE main.cc)
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")

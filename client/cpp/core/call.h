@@ -47,6 +47,7 @@ struct Dispatcher::Call {
   [[nodiscard]] uint64_t UploadBytes() const {
     return request_bytes < Hedging::kUploadBytesMin ? 0 : request_bytes;
   }
+  [[nodiscard]] bool IsAbandoned() const { return spec.is_abandoned && *spec.is_abandoned; }
   [[nodiscard]] bool HasActiveAttempt() const {
     return std::ranges::any_of(running, [](const Attempt& each) { return !each.is_replaced; });
   }

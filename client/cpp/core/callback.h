@@ -73,6 +73,10 @@ class LossCallback : public std::enable_shared_from_this<LossCallback> {
 
   // ---- the owner's thread ----
   void Set(std::function<void(const Status&)> function) {
+    if (core_->process().IsForked()) {
+      if (function) function(core_->process().Check());
+      return;
+    }
     Close();
     owned_ = std::make_shared<Callback<const Status&>>(core_, std::move(function));
     core_->executor().Post([self = shared_from_this(), callback = owned_] {
@@ -81,7 +85,7 @@ class LossCallback : public std::enable_shared_from_this<LossCallback> {
     });
   }
   void Close() {
-    if (owned_ != nullptr) owned_->Close();
+    if (owned_ != nullptr && !core_->process().IsForked()) owned_->Close();
   }
 
   // Call this once, on the I/O thread.

@@ -107,6 +107,8 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
   ++call->attempts;
   net::CallOptions options{.path = std::string(call->spec.path), .metadata = Credentials()};
   for (const auto& [name, value] : call->spec.metadata) options.metadata.Add({name, value});
+  if (!call->spec.traceparent.empty())
+    options.metadata.Add({"traceparent", call->spec.traceparent});
   if (call->once.sequence != 0) {
     AddNumber(&options.metadata, "keel-session", call->once.session);
     AddNumber(&options.metadata, "keel-sequence", call->once.sequence);
@@ -188,6 +190,7 @@ void Dispatcher::SendToAnotherMember(Call* call, uint64_t now_us) {
     hedging_.Spend();
     call->is_hedged = true;
   } else {
+    LogAttempt(*call, *stuck, Unavailable("the member is silent"));
     stuck->is_replaced = true;
     ++call->moves;
   }
@@ -207,9 +210,13 @@ void Dispatcher::TryOnceMemberIsPicked(Call* call) {
 }
 
 void Dispatcher::TryOnceLoggedIn(Call* call) {
+  // The login may take the client's whole timeout, but a destructor's call has only a second.
+  if (call->deadline_us != 0 && call->spec.timeout_us != ToUs(options_.timeout))
+    TryAfter(call, call->deadline_us - std::min(call->deadline_us, NowUs()));
   login_.Await([this, number = call->number](const Status& status) {
     const auto found = calls_.find(number);
     if (found == calls_.end()) return;
+    executor_->Cancel(found->second->timer);
     status.ok() ? TryCall(found->second.get()) : Fail(found->second.get(), status);
   });
 }
@@ -335,6 +342,7 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   if (AdvisesRetry(status, ErrorRetry::kAtOtherAddress)) endpoint->verified = false;
   if (AdvisesRetry(status, ErrorRetry::kAtOtherCluster)) member_discovery_.OnFenced(endpoint);
   if (!IndicatesLeaderChange(status)) return;
+  LogAttempt(*call, attempt, status);
   pool_.ForgetFirstIf(endpoint);
   // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the
   // member.
@@ -433,6 +441,7 @@ void Dispatcher::Finish(Call* call, Result<std::string> result) {
   }
   const bool counted = call->once.sequence != 0;
   if (counted) ReleaseSequence(call);
+  Report(*call, result);
   if (call->beginning) {
     executor_->Post([done = std::move(call->spec.done), result = std::move(result)]() mutable {
       done(std::move(result));

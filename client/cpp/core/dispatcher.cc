@@ -20,6 +20,8 @@ uint64_t SeedOf(const Options& options) {
   return (uint64_t{device()} << 32) | device();
 }
 
+Status AbandonedError() { return Cancelled("the worker was stopped before the cluster answered"); }
+
 }  // namespace
 
 Dispatcher::Dispatcher(Options options)
@@ -106,7 +108,12 @@ void Dispatcher::CloseAll() {
 Status Dispatcher::OpenTls() {
   TlsOptions tls = options_.tls.value_or(TlsOptions());
   tls.protocols = {"h2"};
-  auto contexts = net::tls::ContextSource::Open(tls, /*on_change=*/nullptr);
+  auto contexts =
+      net::tls::ContextSource::Open(tls, [this](const Status& status, const auto& /*context*/) {
+        if (status.ok()) return;
+        WriteLog(options_.observer, LogRecord::Level::kWarning, "keeping the previous certificates",
+                 status);
+      });
   // NOT_FOUND for a missing file would look like the reply to a request.
   if (!contexts.ok()) return InvalidArgument(std::string(contexts.status().message()));
   tls_contexts_ = std::move(*contexts);
@@ -136,8 +143,8 @@ std::unique_ptr<net::Channel> Dispatcher::MakeChannel(const std::string& name) {
     channel.tls = tls_.get();
   }
   auto tcp = std::make_unique<net::AsioChannel>(executor_.get(), std::move(channel));
-  if (!options_.wrap_channel) return tcp;
-  return options_.wrap_channel(name, executor_.get(), std::move(tcp));
+  if (options_.test_hooks == nullptr) return tcp;
+  return options_.test_hooks->wrap_channel(name, executor_.get(), std::move(tcp));
 }
 
 net::Metadata Dispatcher::Credentials() const {
@@ -159,20 +166,20 @@ void Dispatcher::OnProbeRefused(const Status& status) {
 
 bool Dispatcher::IsCurrent() const { return executor_->IsCurrent(); }
 
-// A forked child lacks the client's thread, and could read its parent's replies from their sockets.
-void Dispatcher::CheckProcess() const {
-  KEEL_CHECK(getpid() == process_)
-      << "this Client belongs to process " << process_ << ": make a new one after fork()";
+void Dispatcher::Post(Task task) {
+  if (IsCurrent()) return std::move(task)();
+  Defer(std::move(task));
 }
 
-void Dispatcher::Post(Task task) {
-  CheckProcess();
-  if (IsCurrent()) return std::move(task)();
-  executor_->Post(std::move(task));
+void Dispatcher::Defer(Task task) {
+  if (!process_.IsForked()) executor_->Post(std::move(task));
 }
 
 Operation Dispatcher::Submit(CallSpec spec) {
-  CheckProcess();
+  if (process_.IsForked()) {
+    spec.done(process_.Check());
+    return {};
+  }
   auto call = std::make_unique<Call>(std::move(spec));
   call->number = ++last_number_;
   call->begun_us = NowUs();
@@ -216,7 +223,7 @@ void Dispatcher::TakeInbox() {
 
 void Dispatcher::Cancel(uint64_t number) {
   // The cancellation must run after the submission, which may still be in the inbox.
-  executor_->Post([this, number] {
+  Defer([this, number] {
     TakeInbox();
     const auto found = calls_.find(number);
     if (found == calls_.end()) return;
@@ -225,6 +232,7 @@ void Dispatcher::Cancel(uint64_t number) {
 }
 
 std::vector<Client::Endpoint> Dispatcher::Endpoints() {
+  if (process_.IsForked()) return {};
   const auto list = [this] {
     std::vector<Client::Endpoint> all;
     for (const auto& endpoint : pool_.endpoints()) {
@@ -258,6 +266,7 @@ void Dispatcher::Begin(std::unique_ptr<Call> owned) {
     return;
   }
   if (!bad_options_.ok()) return Finish(call, bad_options_);
+  if (call->IsAbandoned()) return Finish(call, AbandonedError());
   if (call->refused) {
     return Finish(call, ResourceExhausted(
                             "this client has too many operations or request bytes in flight: wait "
@@ -272,6 +281,35 @@ void Dispatcher::Begin(std::unique_ptr<Call> owned) {
   }
   const auto found = calls_.find(number);
   if (found != calls_.end()) found->second->beginning = false;
+}
+
+void Dispatcher::EndAbandonedCalls() {
+  std::vector<uint64_t> numbers;
+  for (const auto& [number, call] : calls_) {
+    if (call->IsAbandoned()) numbers.push_back(number);
+  }
+  for (const uint64_t number : numbers) {
+    const auto found = calls_.find(number);
+    if (found != calls_.end()) Fail(found->second.get(), AbandonedError());
+  }
+}
+
+void Dispatcher::Report(const Call& call, const Result<std::string>& result) const {
+  const CallSpec& spec = call.spec;
+  if (!options_.observer.on_call || spec.is_pause) return;
+  ReportCall(options_.observer,
+             {.method = spec.path.substr(spec.path.starts_with('/') ? 1 : 0),
+              .traceparent = spec.traceparent,
+              .status = result.status(),
+              .latency = std::chrono::microseconds(NowUs() - call.begun_us),
+              .retries = std::max(call.attempts, 1U) - 1,
+              .is_conflict = result.ok() && spec.shows_conflict && spec.shows_conflict(*result)});
+}
+
+void Dispatcher::LogAttempt(const Call& call, const Attempt& attempt, const Status& failure) const {
+  if (!options_.observer.on_log) return;
+  WriteLog(options_.observer, LogRecord::Level::kDebug,
+           std::string(call.spec.path) + " has failed at " + attempt.endpoint->name, failure);
 }
 
 uint64_t Dispatcher::BackoffUs(uint32_t attempt) {

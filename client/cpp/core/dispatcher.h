@@ -2,14 +2,12 @@
 // safe, and opens streams.
 //
 // Any thread may call Submit, Cancel and Post; everything else runs on the executor. Submit() never
-// calls `done` itself, even if the call fails at once. Each call ends exactly once: with its
-// result, at its deadline, when it is cancelled, or when the client closes. core/outcome.h
-// interprets the result of an attempt, core/pool.h picks the next member, and core/session.h
-// numbers writes so that they take effect once. core/hedging.h and core/silence_detector.h decide
-// when a call also goes to another member.
+// calls `done` itself, even if the call fails at once, except in a forked child. Each call ends
+// exactly once: with its result, at its deadline, when it is cancelled, or when the client closes.
+// core/outcome.h interprets the result of an attempt, core/pool.h picks the next member, and
+// core/session.h numbers writes so that they take effect once. core/hedging.h and
+// core/silence_detector.h decide when a call also goes to another member.
 #pragma once
-
-#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -35,6 +33,8 @@
 #include "client/cpp/core/raw.h"
 #include "client/cpp/core/session.h"
 #include "client/cpp/core/silence_detector.h"
+#include "client/cpp/host/fork.h"
+#include "client/cpp/host/observe.h"
 #include "keel/client.h"
 #include "net/io/event_loop.h"
 #include "net/io/system_clock.h"
@@ -83,6 +83,11 @@ struct CallSpec {
   // do not apply to it.
   bool by_client = false;
   std::vector<std::pair<std::string, std::string>> metadata;
+  std::string traceparent;
+  // For the observer: whether a reply says that the conditions of a commit did not hold.
+  bool (*shows_conflict)(const std::string& reply) = nullptr;
+  // See View::is_abandoned.
+  std::shared_ptr<const std::atomic<bool>> is_abandoned;
   // The call sends nothing, and succeeds at its timeout.
   bool is_pause = false;
   Done<Result<std::string>> done;
@@ -124,9 +129,10 @@ class Dispatcher {
   // Runs `task` on the executor: at once if the caller is on it, otherwise later. The task is
   // dropped if the client closes first.
   void Post(Task task);
+  // Like Post(), but never runs the task at once. In a forked child, both drop it.
+  void Defer(Task task);
   [[nodiscard]] bool IsCurrent() const;
-  // Stops the program if it is a forked child of the one that has made the client.
-  void CheckProcess() const;
+  [[nodiscard]] const HomeProcess& process() const { return process_; }
   [[nodiscard]] std::vector<Client::Endpoint> Endpoints();
   // Until this time of NowUs, live configs and services start without waiting for the cluster.
   [[nodiscard]] std::atomic<uint64_t>& known_outage_end_us() { return known_outage_end_us_; }
@@ -138,6 +144,8 @@ class Dispatcher {
   [[nodiscard]] SilenceDetector& silence_detector() { return silence_detector_; }
   // Streams log in before they open; other calls do so by themselves.
   [[nodiscard]] Login& login() { return login_; }
+  // Ends the running calls whose view has been abandoned.
+  void EndAbandonedCalls();
   // The delay before retry number `attempt`, with jitter.
   [[nodiscard]] uint64_t BackoffUs(uint32_t attempt);
   // Starts a streaming call, which the caller must restart itself after a failure. The channel is
@@ -186,6 +194,8 @@ class Dispatcher {
   // Ends the call with this error, and says so if an attempt may have executed a write.
   void Fail(Call* call, const Status& status);
   void Finish(Call* call, Result<std::string> result);
+  void Report(const Call& call, const Result<std::string>& result) const;
+  void LogAttempt(const Call& call, const Attempt& attempt, const Status& failure) const;
 
   // ---- core/exactly_once.cc: writes that take effect once ----
   void AssignSequence(Call* call);
@@ -202,7 +212,7 @@ class Dispatcher {
   void AfterRounds(int rounds, Task task);
 
   const Options options_;
-  const pid_t process_ = getpid();
+  const HomeProcess process_;
   const net::SystemClock clock_;
   Prng prng_;
   Status bad_options_;

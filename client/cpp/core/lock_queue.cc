@@ -23,7 +23,10 @@ constexpr Milliseconds kQueueCheckInterval{3'000};
 class LockQueue final : public Steps {
  public:
   LockQueue(const Kv& kv, QueueRequest request, Done<Result<Turn>> done)
-      : Steps(kv.view().core), kv_(kv), request_(std::move(request)), done_(std::move(done)) {}
+      : Steps(kv.view().core),
+        kv_(internal::InCurrentTrace(kv.view())),
+        request_(std::move(request)),
+        done_(std::move(done)) {}
 
  private:
   void Begin() override {

@@ -7,14 +7,17 @@
 
 #include <google/protobuf/message_lite.h>
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/executor.h"
 #include "keel/async.h"
 #include "keel/client.h"
+#include "net/rpc/channel.h"
 
 namespace keel {
 
@@ -44,7 +47,17 @@ struct RawOptions {
   std::vector<std::pair<std::string, std::string>> metadata;
 };
 
+// Wraps or replaces the channel that carries the calls to `endpoint`. The returned channel runs on
+// `executor`, which belongs to the client.
+using ChannelWrapper = std::function<std::unique_ptr<net::Channel>(
+    const std::string& endpoint, Executor* executor, std::unique_ptr<net::Channel> tcp)>;
+void WrapChannels(Options* options, ChannelWrapper wrap);
+
 namespace internal {
+struct TestHooks {
+  ChannelWrapper wrap_channel;
+};
+
 // The error of a call whose response cannot be parsed. The server may have executed the call.
 [[nodiscard]] Status UnreadableResponse(Retry retry);
 }  // namespace internal

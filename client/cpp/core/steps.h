@@ -17,12 +17,13 @@ class Steps : public Cancellable, public std::enable_shared_from_this<Steps> {
  public:
   // Any thread may call these two.
   Operation Start() {
-    core_->CheckProcess();
-    core_->executor().Post([self = shared_from_this()] { self->Begin(); });
+    // In a forked child, the first call fails at once, and so ends the operation.
+    if (core_->process().IsForked()) Begin();
+    core_->Defer([self = shared_from_this()] { self->Begin(); });
     return {.instead = shared_from_this()};
   }
   void CancelOperation() final {
-    core_->executor().Post([self = shared_from_this()] {
+    core_->Defer([self = shared_from_this()] {
       self->is_cancelled_ = true;
       self->running_.Cancel();
     });

@@ -21,6 +21,7 @@ struct Method {
   Retry retry_without_session = Retry::kSafe;
   Milliseconds wait{0};  // see CallSpec::wait_us
   bool by_client = false;
+  bool (*shows_conflict)(const std::string& reply) = nullptr;
 };
 
 // Returns the view's own target if it has one.
@@ -43,6 +44,9 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .wait_us = ToUs(method.wait),
                             .by_client = method.by_client,
                             .metadata = view.metadata,
+                            .traceparent = method.by_client ? std::string() : TraceParentOf(view),
+                            .shows_conflict = method.shows_conflict,
+                            .is_abandoned = view.is_abandoned,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {
                               if (!answer.ok()) return done(answer.status());

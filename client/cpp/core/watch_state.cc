@@ -56,6 +56,7 @@ Watcher::State::State(const View& view, WatchRequest request, OnBatch on_batch)
       next_(request_.start) {}
 
 void Watcher::State::Start() {
+  if (core_->process().IsForked()) return on_batch_.Call(status());
   core_->Post([self = shared_from_this()] { self->Open(); });
 }
 
@@ -296,6 +297,7 @@ void Watcher::State::Advance(Revision next) {
 // ---- any thread ----
 
 void Watcher::State::End(const Status& status) {
+  if (core_->process().IsForked()) return;
   Done<MaybeBatch> waiter;
   {
     const MutexLock lock(&mutex_);
@@ -339,6 +341,10 @@ void Watcher::State::Resume() {
 }
 
 Operation Watcher::State::StartNext(std::optional<Milliseconds> timeout, Done<MaybeBatch> done) {
+  if (core_->process().IsForked()) {
+    done(status());
+    return {};
+  }
   MutexLock lock(&mutex_);
   if (batches_.empty() && !has_ended() && !waiter_) {
     const auto time_out = [self = shared_from_this(), number = ++waiters_](const Status& early) {
@@ -383,6 +389,10 @@ Result<Optional<WatchBatch>> Watcher::State::WaitNext(const Milliseconds* timeou
 }
 
 Operation Watcher::State::StartWait(Milliseconds timeout, Done<Status> done) {
+  if (core_->process().IsForked()) {
+    done(status());
+    return {};
+  }
   const MutexLock lock(&mutex_);
   Operation wait = core_->Pause(
       timeout, [self = shared_from_this(), done = std::move(done)](const Status& early) mutable {
@@ -403,6 +413,7 @@ void Watcher::State::EndCreationWaits() {
 }
 
 Status Watcher::State::status() const {
+  KEEL_RETURN_IF_ERROR(core_->process().Check());
   const MutexLock lock(&mutex_);
   return end_;
 }

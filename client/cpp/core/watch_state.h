@@ -29,7 +29,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   void End(const Status& status);
   // After this has returned, no callback runs, except one that made this call itself.
   void CloseCallback() {
-    on_batch_.Close();
+    if (!core_->process().IsForked()) on_batch_.Close();
     pin_ = nullptr;
   }
   void RequestProgress();
@@ -103,7 +103,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   size_t arriving_bytes_ = 0;
 
   // ---- any thread ----
-  mutable Mutex mutex_;
+  mutable ForkSafeMutex mutex_;
   ConditionVariable changed_;
   std::deque<std::pair<WatchBatch, size_t>> batches_ KEEL_GUARDED_BY(mutex_);  // with their sizes
   size_t bytes_ KEEL_GUARDED_BY(mutex_) = 0;

@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "base/numbers.h"
-#include "client/cpp/live/worker.h"
+#include "client/cpp/host/observe.h"
 #include "keel/releases.h"
 
 namespace keel {
@@ -92,7 +92,8 @@ Status WriteAndSync(int fd, std::string_view text) {
 
 }  // namespace
 
-CacheFile::CacheFile(Options options) : directory_(std::move(options.directory)) {
+CacheFile::CacheFile(Options options)
+    : observer_(std::move(options.observer)), directory_(std::move(options.directory)) {
   // NOLINTNEXTLINE(concurrency-mt-unsafe): libkeel never changes the environment.
   const char* const variable = std::getenv("KEEL_CACHE_DIRECTORY");
   if (directory_.empty() && variable != nullptr) directory_ = variable;
@@ -106,7 +107,8 @@ std::optional<CacheFile::Entries> CacheFile::Read() const {
   Result<Entries> entries = ReadCache(path_);
   if (entries.ok()) return *std::move(entries);
   if (entries.status().code() != Code::kNotFound) {
-    PrintWarning("ignoring the cache " + path_ + ": " + std::string(entries.status().message()));
+    WriteLog(observer_, LogRecord::Level::kWarning, "ignoring the cache " + path_,
+             entries.status());
   }
   return std::nullopt;
 }
@@ -123,7 +125,7 @@ void CacheFile::Write(const Entries& entries) {
   const Status status = Replace(header + body);
   written_checksum_ = status.ok() ? header : "";
   if (!std::exchange(has_failed_, !status.ok()) && !status.ok()) {
-    PrintWarning("cannot write the cache " + path_ + ": " + std::string(status.message()));
+    WriteLog(observer_, LogRecord::Level::kWarning, "cannot write the cache " + path_, status);
   }
 }
 

@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "keel/observer.h"
 
 namespace keel {
 
@@ -23,6 +24,7 @@ class CacheFile {
     std::string_view kind;
     // Any bytes that tell the files of one kind apart.
     std::string subject;
+    ClientObserver observer = {};
   };
 
   explicit CacheFile(Options options);
@@ -36,6 +38,7 @@ class CacheFile {
  private:
   [[nodiscard]] Status Replace(const std::string& text) const;
 
+  ClientObserver observer_;
   std::string directory_;
   std::string path_;
   std::string written_checksum_;

@@ -89,7 +89,7 @@ bool KeptKey::CheckHealth() {
   health_worker_.Stop();
   health_worker_.Start([this, answer] {
     bool is_healthy = false;
-    CallSafely("is_healthy", [&] { is_healthy = options_.is_healthy(); });
+    CallSafely(*client_, "is_healthy", [&] { is_healthy = options_.is_healthy(); });
     answer->set_value(is_healthy);
   });
   return has_returned(kHealthTimeout) && health_.get();
@@ -162,7 +162,7 @@ void KeptKey::OnFailure(const Status& status) {
   const bool is_returned =
       options_.is_awaited && IsLastingFailure(status) && worker_.FinishStart(status);
   if (!is_returned && !std::exchange(has_warned_, true)) {
-    PrintWarning("cannot write " + options_.description + ": " + std::string(status.message()));
+    Warn(client_->view(), "cannot write " + options_.description, status);
   }
   worker_.waiter().Pause(kPauseAfterRefusal);
 }

@@ -51,7 +51,8 @@ class ConfigFollower::State {
         releases_(client, options_.prefix, options_.instance),
         cache_({.directory = options_.cache_directory,
                 .kind = "config",
-                .subject = client->view().prefix + options_.prefix}) {}
+                .subject = client->view().prefix + options_.prefix,
+                .observer = ObserverOf(client->view())}) {}
 
   [[nodiscard]] Worker& worker() { return worker_; }
   [[nodiscard]] std::shared_ptr<const ConfigInfo> current() const {
@@ -76,8 +77,10 @@ class ConfigFollower::State {
       if (waiter.is_stopped()) break;
       const Status status = Refresh(std::nullopt);
       if (IsLastingFailure(status) && !std::exchange(has_warned_, true)) {
-        PrintWarning("cannot read the config " + options_.prefix + ", so the version " +
-                     current()->version + " stays: " + std::string(status.message()));
+        Warn(client_->view(),
+             "cannot read the config " + options_.prefix + ", so the version " +
+                 current()->version + " stays",
+             status);
       }
       is_read = status.ok();
     }
@@ -112,8 +115,10 @@ class ConfigFollower::State {
     for (const Offer& cached : good_.InOrder()) {
       const Result<Builder>& verdict = Judge(cached);
       if (verdict.ok()) {
-        PrintWarning("the config " + options_.prefix + " starts with the version " +
-                     cached.version + " from its cache: " + std::string(failure.message()));
+        Warn(client_->view(),
+             "the config " + options_.prefix + " starts with the version " + cached.version +
+                 " from its cache",
+             failure);
         MakeCurrent(cached, *verdict);
         return status.ok();
       }
@@ -193,8 +198,8 @@ class ConfigFollower::State {
   void SetRejected(std::optional<Rejection> refused) {
     // Without a current version, Load returns the reason.
     if (refused.has_value() && refused != rejected() && current() != nullptr) {
-      PrintWarning("rejected the version " + refused->version + " of the config " +
-                   options_.prefix + ": " + refused->reason);
+      Warn(client_->view(), "rejected the version " + refused->version + " of the config " +
+                                options_.prefix + ": " + refused->reason);
     }
     const MutexLock lock(&mutex_);
     rejected_ = std::move(refused);
@@ -202,14 +207,14 @@ class ConfigFollower::State {
 
   void Notify() {
     const std::shared_ptr<const ConfigInfo> config = current();
-    CallSafely("the callback of the config " + options_.prefix,
+    CallSafely(*client_, "the callback of the config " + options_.prefix,
                [&] { options_.on_change(*config); });
   }
 
   const Client* const client_;
   const Options options_;
 
-  mutable Mutex mutex_;
+  mutable ForkSafeMutex mutex_;
   std::shared_ptr<const ConfigInfo> current_ KEEL_GUARDED_BY(mutex_);
   std::optional<Rejection> rejected_ KEEL_GUARDED_BY(mutex_);
 
@@ -229,7 +234,7 @@ Result<std::unique_ptr<ConfigFollower>> ConfigFollower::Start(const Client* clie
   KEEL_RETURN_IF_ERROR(CheckMayWait(*client->core()));
   KEEL_RETURN_IF_ERROR(CheckConfigPrefix(options.prefix));
   KEEL_ASSIGN_OR_RETURN(options.instance, CompleteInstance(std::move(options.instance)));
-  const auto state = std::make_shared<State>(client, std::move(options));
+  const auto state = MakeForThisProcess<State>(client, std::move(options));
   std::unique_ptr<ConfigFollower> follower(new ConfigFollower(state));
   state->worker().Start([state] { state->Run(); });
   KEEL_RETURN_IF_ERROR(state->worker().AwaitStart());

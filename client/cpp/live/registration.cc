@@ -64,7 +64,7 @@ Result<Registration> Registration::Register(const Client& client, const std::str
   KEEL_RETURN_IF_ERROR(CheckServiceName(name));
   KEEL_RETURN_IF_ERROR(CheckRegistration(instance, options));
   const std::string key = kServicesPrefix + name + "/" + instance.address;
-  auto kept = std::make_unique<KeptKey>(
+  auto kept = MakeForThisProcess<KeptKey>(
       &client, KeptKey::Options{.key = [key](LeaseId /*lease*/) { return std::string(key); },
                                 .values = {.healthy = instance.Encode()},
                                 .ttl = options.ttl,
@@ -75,7 +75,7 @@ Result<Registration> Registration::Register(const Client& client, const std::str
   return Registration(std::move(kept));
 }
 
-Registration::Registration(std::unique_ptr<KeptKey> key) : key_(std::move(key)) {}
+Registration::Registration(std::shared_ptr<KeptKey> key) : key_(std::move(key)) {}
 Registration::Registration(Registration&& other) noexcept = default;
 Registration& Registration::operator=(Registration&& other) noexcept = default;
 Registration::~Registration() = default;

@@ -91,8 +91,9 @@ Result<std::vector<Offer>> ReleaseClient::ReadOffers(Snapshot* snapshot) {
   if (candidate.status().code() == Code::kPermissionDenied) {
     candidate = std::nullopt;
     if (!std::exchange(has_warned_, true)) {
-      PrintWarning("this instance takes no part in releases: grant its role permission to read " +
-                   releases::ReleaseKey(prefix_) + " and " + releases::CandidatePrefix(prefix_));
+      Warn(client_->view(),
+           "this instance takes no part in releases: grant its role permission to read " +
+               releases::ReleaseKey(prefix_) + " and " + releases::CandidatePrefix(prefix_));
     }
   }
   KEEL_RETURN_IF_ERROR(candidate.status());

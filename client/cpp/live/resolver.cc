@@ -41,7 +41,8 @@ class Resolver::State {
         options_(std::move(options)),
         cache_({.directory = options_.cache_directory,
                 .kind = "service",
-                .subject = client->view().prefix + name}) {}
+                .subject = client->view().prefix + name,
+                .observer = ObserverOf(client->view())}) {}
 
   [[nodiscard]] Worker& worker() { return worker_; }
   [[nodiscard]] std::vector<ServiceInstance> instances() const {
@@ -66,7 +67,7 @@ class Resolver::State {
       if (waiter.is_stopped()) break;
       if (!status.ok()) OnFailure(status);
       if (Publish() && options_.on_change && !waiter.is_stopped()) {
-        CallSafely("the callback of the resolver for " + prefix_,
+        CallSafely(*client_, "the callback of the resolver for " + prefix_,
                    [this] { options_.on_change(instances()); });
       }
       if (!status.ok() || HasLostWatch()) {
@@ -107,8 +108,7 @@ class Resolver::State {
     }
     if (IsLastingFailure(status)) return status;
     if (!entries.has_value()) return status.WithContext("cannot list " + prefix_);
-    PrintWarning("the list of " + prefix_ +
-                 " comes from the cache: " + std::string(status.message()));
+    Warn(client_->view(), "the list of " + prefix_ + " comes from the cache", status);
     std::vector<ServiceInstance> cached;
     for (auto& [address, instance] : ParseInstances(*entries))
       cached.push_back(std::move(instance));
@@ -187,8 +187,7 @@ class Resolver::State {
 
   void OnFailure(const Status& status) {
     if (IsLastingFailure(status) && !std::exchange(has_warned_, true)) {
-      PrintWarning("cannot list " + prefix_ +
-                   ", so the last list stays: " + std::string(status.message()));
+      Warn(client_->view(), "cannot list " + prefix_ + ", so the last list stays", status);
     }
     const MutexLock lock(&mutex_);
     fresh_until_ = {};
@@ -224,7 +223,7 @@ class Resolver::State {
   const std::string prefix_;
   const ResolveOptions options_;
 
-  mutable Mutex mutex_;
+  mutable ForkSafeMutex mutex_;
   // The values that `registered_` does not reflect yet. That of a deleted key is empty.
   std::map<std::string, std::string> changes_ KEEL_GUARDED_BY(mutex_);
   Picker picker_ KEEL_GUARDED_BY(mutex_);
@@ -249,7 +248,7 @@ Result<Resolver> Resolver::Resolve(const Client& client, const std::string& name
                                    ResolveOptions options) {
   KEEL_RETURN_IF_ERROR(internal::CheckMayWait(*client.core()));
   KEEL_RETURN_IF_ERROR(CheckServiceName(name));
-  const auto state = std::make_shared<State>(&client, name, std::move(options));
+  const auto state = MakeForThisProcess<State>(&client, name, std::move(options));
   Resolver resolver(state);
   state->worker().Start([state] { state->Run(); });
   KEEL_RETURN_IF_ERROR(state->worker().AwaitStart());

@@ -9,7 +9,7 @@ namespace {
 
 constexpr Milliseconds kInterruptPollInterval{20};
 // A call normally ends at its own timeout, with a better message than ours. But it outlasts its
-// timeout while the client waits for a login.
+// timeout while the client waits for a first member.
 constexpr Milliseconds kCallTimeoutMargin{100};
 
 }  // namespace

@@ -1,6 +1,5 @@
 #include "client/cpp/live/worker.h"
 
-#include <cstdio>
 #include <exception>
 #include <utility>
 
@@ -14,18 +13,13 @@ bool IsLastingFailure(const Status& status) {
          kind == ErrorKind::kInvalidArgument;
 }
 
-void PrintWarning(const std::string& text) {
-  const std::string line = "keel: " + text + "\n";
-  (void)std::fwrite(line.data(), 1, line.size(), stderr);
-}
-
-void CallSafely(const std::string& name, const std::function<void()>& callback) {
+void CallSafely(const Kv& client, const std::string& name, const std::function<void()>& callback) {
   try {
     callback();
   } catch (const std::exception& error) {
-    PrintWarning(name + " has thrown an exception: " + error.what());
+    Warn(client.view(), name + " has thrown an exception: " + error.what());
   } catch (...) {
-    PrintWarning(name + " has thrown an exception");
+    Warn(client.view(), name + " has thrown an exception");
   }
 }
 
@@ -72,6 +66,7 @@ void Worker::Start(std::function<void()> run) {
 }
 
 void Worker::Stop() {
+  if (process_.IsForked()) return;
   waiter_.Stop();
   if (IsCurrent()) return;
   const MutexLock lock(&thread_mutex_);

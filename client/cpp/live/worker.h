@@ -10,6 +10,8 @@
 #include <thread>
 
 #include "base/mutex.h"
+#include "client/cpp/host/fork.h"
+#include "client/cpp/host/observe.h"
 #include "client/cpp/live/waiter.h"
 
 namespace keel {
@@ -21,10 +23,8 @@ inline constexpr Milliseconds kPauseAfterFailure{250};
 // Returns whether the program's settings or permissions cause the failure, so that waiting is
 // futile.
 [[nodiscard]] bool IsLastingFailure(const Status& status);
-// Writes a line to standard error.
-void PrintWarning(const std::string& text);
 // Runs a callback of the program, and turns an exception into a warning that begins with `name`.
-void CallSafely(const std::string& name, const std::function<void()>& callback);
+void CallSafely(const Kv& client, const std::string& name, const std::function<void()>& callback);
 
 // A client waits for kStartTimeout only once. It remembers a wait that was in vain for ten seconds,
 // or until the cluster answers.
@@ -46,9 +46,12 @@ class Worker {
   ~Worker();
 
   void Start(std::function<void()> run);
-  // Stops the waiter, and waits for the end of the thread unless that is the caller.
+  // Stops the waiter, and waits for the end of the thread unless that is the caller. In a forked
+  // child it does nothing.
   void Stop();
-  [[nodiscard]] bool IsCurrent() const { return id_ == std::this_thread::get_id(); }
+  [[nodiscard]] bool IsCurrent() const {
+    return !process_.IsForked() && id_ == std::this_thread::get_id();
+  }
   [[nodiscard]] Waiter& waiter() { return waiter_; }
 
   // Gives AwaitStart its result. Returns false, and changes nothing, if it already has one.
@@ -57,6 +60,7 @@ class Worker {
   [[nodiscard]] Status AwaitStart(std::optional<Milliseconds> timeout = std::nullopt);
 
  private:
+  const HomeProcess process_;
   Waiter waiter_;
   std::atomic<std::thread::id> id_;
 

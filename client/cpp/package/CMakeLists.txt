@@ -8,7 +8,7 @@ include(GNUInstallDirs)
 find_package(Boost 1.81 REQUIRED CONFIG)
 find_package(nlohmann_json REQUIRED)
 find_package(OpenSSL REQUIRED)
-find_package(Protobuf REQUIRED)
+include(${CMAKE_CURRENT_SOURCE_DIR}/KeelProtobuf.cmake)
 find_package(Threads REQUIRED)
 find_package(ZLIB REQUIRED)
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
@@ -30,7 +30,7 @@ add_library(keel STATIC ${messages})
 add_library(Keel::keel ALIAS keel)
 set_source_files_properties(${messages} PROPERTIES UNITY_GROUP messages)
 foreach(folder base api/errors api/releases net net/http2 net/io net/rpc net/tls net/transport
-               client/cpp client/cpp/core client/cpp/live)
+               client/cpp client/cpp/core client/cpp/host client/cpp/live)
   file(GLOB files CONFIGURE_DEPENDS ${root}${folder}/*.cc)
   list(FILTER files EXCLUDE REGEX "/(common_templates|http1_session|http_client|[a-z_]*server[a-z_]*)[.]cc$")
   string(MAKE_C_IDENTIFIER ${folder} group)
@@ -53,7 +53,7 @@ target_include_directories(keel BEFORE PRIVATE ${root} ${root}client/cpp/include
 target_include_directories(keel SYSTEM INTERFACE ${out}/include)
 target_link_libraries(keel
   PUBLIC Threads::Threads
-  PRIVATE Boost::headers nlohmann_json::nlohmann_json protobuf::libprotobuf-lite ${KEEL_NGHTTP2} ${KEEL_XXHASH} ZLIB::ZLIB OpenSSL::SSL ${CMAKE_DL_LIBS})
+  PRIVATE Boost::headers nlohmann_json::nlohmann_json ${Keel_PROTOBUF} ${KEEL_NGHTTP2} ${KEEL_XXHASH} ZLIB::ZLIB OpenSSL::SSL ${CMAKE_DL_LIBS})
 
 add_custom_target(keel_headers
   COMMAND ${CMAKE_COMMAND} -Droot=${root} -Dout=${out}/include -P ${CMAKE_CURRENT_SOURCE_DIR}/copy_headers.cmake)
@@ -73,5 +73,5 @@ if(NOT CMAKE_SOURCE_DIR STREQUAL "${root}client/cpp")
 endif()
 install(TARGETS keel ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} ${sdk})
 install(DIRECTORY ${out}/include/keel DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} ${sdk})
-install(FILES ${out}/KeelConfig.cmake ${out}/KeelConfigVersion.cmake DESTINATION ${package} ${sdk})
+install(FILES ${out}/KeelConfig.cmake ${out}/KeelConfigVersion.cmake KeelProtobuf.cmake DESTINATION ${package} ${sdk})
 install(FILES ${out}/keel.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig ${sdk})

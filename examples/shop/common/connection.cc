@@ -32,8 +32,9 @@ Async<> FollowChanges(std::string prefix, std::function<void(const keel::Event&)
 
 keel::Options KeelOptions() {
   keel::Options options{.timeout = 5s, .backoff_max = 100ms};
-  options.on_worker_error = [](const keel::Status& error) {
-    boost::asio::post(EventLoop(), [error] { Log("failed", {{"error", error.ToString()}}); });
+  options.observer.on_log = [](const keel::LogRecord& entry) {
+    if (entry.level != keel::LogRecord::Level::kWarning) return;
+    boost::asio::post(EventLoop(), [entry] { Log("failed", {{"error", entry.message}}); });
   };
   std::istringstream list(FLAGS_endpoints);
   for (std::string each; std::getline(list, each, ',');) options.endpoints.push_back(each);

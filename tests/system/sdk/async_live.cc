@@ -279,7 +279,7 @@ TEST_F(Tokens, AHugeErrorStillFailsItsTask) {
     return task.attempts == 1 ? Unknown(std::string(3 << 20, 'x')) : Status();
   };
   Options options = LiveOptions();
-  options.on_worker_error = [](const Status& /*expected*/) {};
+  options.observer.on_log = [](const LogRecord& /*expected*/) {};
   const Client quiet(options);
   std::optional<Status> end;
   jobs_.Work(quiet.WithPrefix(prefix_), run, {.claim = Seconds(600)}, StoreIn(&end));

@@ -4,6 +4,7 @@
 #include <mutex>
 #include <vector>
 
+#include "client/cpp/core/raw.h"
 #include "keel/kv.h"
 #include "tests/system/sdk/load.h"
 #include "tests/unit/client/cpp/faulty_channel.h"
@@ -47,11 +48,11 @@ bool LoadOnce(const LoadOptions& options) {
   FaultyChannel::Counts counts;
   uint64_t channels = options.seed;
   Options client_options{.endpoints = options.endpoints, .timeout = std::chrono::minutes(10)};
-  client_options.wrap_channel = [&](const std::string& /*endpoint*/, Executor* executor,
+  WrapChannels(&client_options, [&](const std::string& /*endpoint*/, Executor* executor,
                                     std::unique_ptr<net::Channel> tcp) {
     return std::make_unique<FaultyChannel>(std::move(tcp), executor, ++channels,
                                            FaultyChannel::Chances{}, &counts);
-  };
+  });
   Answers answers;
   answers.made.resize(options.count + 1);
   uint64_t version = 0;

@@ -2,9 +2,9 @@
 
 consumer/ is such a project. It has the programs of the pages and the recipes as coroutines, under ASan and with strict warnings,
 in a shared library beside its own copy of etcd's messages. CI builds it with g++ by FetchContent, and installs that SDK below the
-build directory for the other tests. The slow tests add the other compiler, the newest Boost, and find_package. Each program runs
-against an empty member, and must print what its page shows. The programs become one file, because most of the time goes into
-compiling the headers.
+build directory for the other tests. The slow tests add the other compiler, the newest Boost, a current Protobuf, and
+find_package. Each program runs against an empty member, and must print what its page shows. The programs become one file, because
+most of the time goes into compiling the headers.
 """
 
 import os
@@ -16,7 +16,6 @@ import subprocess
 import pytest
 
 from tests.support import pages
-from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT
 from tests.support.settings import BUILD, ROOT, program_path
 from tests.system.release.tools import fetch_from_conda
@@ -26,19 +25,19 @@ pytestmark = [pytest.mark.xdist_group("sdk_package"), pytest.mark.timeout(2400)]
 PAGES = ("README.md", "docs/tutorial/quick_start.md", "docs/guides/users_and_orders.md", "docs/guides/recipes.md",
          "docs/reference/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
 PROGRAMS, OUTPUTS = pages.join_blocks(PAGES, "cpp"), pages.join_blocks(PAGES, "text")
-# The reader of archives is in another library.
-EXPECTED = {name: OUTPUTS[name] for name in PROGRAMS if name != "archive"} | {"recipes_as_coroutines": OUTPUTS["recipes"]}
+EXPECTED = {name: OUTPUTS[name] for name in PROGRAMS} | {"recipes_as_coroutines": OUTPUTS["recipes"]}
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
 ENDPOINT = '"127.0.0.1:2379"'
 PACKAGE = BUILD / "sdk_package"
 LAUNCHER = ["ccache"] if shutil.which("ccache") else []
 STRICT = ("-std=c++20", "-Wall", "-Wextra", "-Werror", "-fsanitize=address")
 
-ARCHIVE_PROJECT = """cmake_minimum_required(VERSION 3.25)
-project(archive LANGUAGES CXX)
+SMALL_PROJECT = """cmake_minimum_required(VERSION 3.25)
+project(first LANGUAGES CXX)
+{}
 find_package(Keel 0.1 REQUIRED)
-add_executable(archive archive.cc)
-target_link_libraries(archive PRIVATE Keel::archive)
+add_executable(first first.cc)
+target_link_libraries(first PRIVATE Keel::keel)
 """
 
 
@@ -59,11 +58,10 @@ def write(path, text):
 
 def join_programs():
     """Returns a file that has each program in a namespace, and a function that runs one by its name."""
-    programs = {name: text for name, text in PROGRAMS.items() if name in EXPECTED}
-    parts, calls = sorted(set(INCLUDE.findall("".join(programs.values())))), []
-    for name, text in programs.items():
+    parts, calls = sorted(set(INCLUDE.findall("".join(PROGRAMS.values())))), []
+    for name, text in PROGRAMS.items():
         # Only the real main may end without a return.
-        body = INCLUDE.sub("", text).rstrip().removesuffix("}")
+        body = INCLUDE.sub("", text).replace("\n} catch", "\n  return 0;\n} catch").rstrip().removesuffix("}")
         parts.append(f"namespace page_{name} {{\n{body}  return 0;\n}}\n}}\n")
         calls.append(f'  if (name == "{name}") return page_{name}::main();\n')
     return "".join([*parts, "int RunPage(std::string_view name) {\n", *calls, "  return 2;\n}\n"])
@@ -98,9 +96,9 @@ def prefix(consumer):
     return folder
 
 
-def compile_with_pkg_config(prefix, source, *more):
+def compile_with_pkg_config(prefix, source, *more, others=()):
     """Here the SDK's headers are not system headers, so their warnings count."""
-    found = os.environ | {"PKG_CONFIG_PATH": str(prefix / "lib" / "pkgconfig")}
+    found = os.environ | {"PKG_CONFIG_PATH": ":".join(str(each / "lib" / "pkgconfig") for each in (prefix, *others))}
     cflags, libs = (run("pkg-config", option, "keel", env=found).split() for option in ("--cflags", "--libs"))
     run(*LAUNCHER, "g++", *STRICT, "-c", source, "-o", source.with_suffix(".o"), *cflags)
     run("g++", *STRICT, source.with_suffix(".o"), "-o", source.with_suffix(""), *libs, *more)
@@ -132,6 +130,36 @@ def other_consumer(request, prefix):
 @pytest.mark.parametrize("name", EXPECTED)
 def test_a_program_also_works_with_other_compilers_and_boosts(other_consumer, cluster, name):
     assert run_on(cluster, other_consumer / "host", name) == EXPECTED[name]
+
+
+@pytest.fixture(scope="module")
+def protobuf():
+    """Unlike Debian 12's Protobuf, this one needs Abseil."""
+    return fetch_from_conda("libprotobuf=7.35")
+
+
+@pytest.fixture(scope="module")
+def protobuf_prefix(protobuf):
+    out = build_consumer("protobuf", f"-DKEEL_SOURCE={ROOT}", "-DCMAKE_CXX_COMPILER=g++", f"-DCMAKE_PREFIX_PATH={protobuf}")
+    run("cmake", "--install", out, "--component", "sdk", "--prefix", PACKAGE / "protobuf_prefix")
+    return PACKAGE / "protobuf_prefix"
+
+
+@pytest.mark.slow
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.parametrize("way", ["FetchContent", "find_package", "find_package_after_the_module", "pkg-config"])
+def test_a_program_links_with_a_current_protobuf(protobuf, protobuf_prefix, cluster, way):
+    if way == "FetchContent":
+        assert run_on(cluster, PACKAGE / "protobuf/host", "first") == EXPECTED["first"]
+        return
+    source = write(PACKAGE / f"protobuf_{way}/first.cc", PROGRAMS["first"])
+    if way == "pkg-config":
+        program = compile_with_pkg_config(protobuf_prefix, source, f"-Wl,-rpath,{protobuf}/lib", others=[protobuf])
+    else:
+        write(source.with_name("CMakeLists.txt"), SMALL_PROJECT.format("" if way == "find_package" else "find_package(Protobuf REQUIRED)"))
+        program = build(source.parent, f"protobuf_{way}/build", f"-DCMAKE_PREFIX_PATH={protobuf_prefix};{protobuf}",
+                        f"-DCMAKE_CXX_FLAGS={' '.join(STRICT)}") / "first"
+    assert run_on(cluster, program) == EXPECTED["first"]
 
 
 def test_the_sdk_shares_no_header_and_no_symbol_of_boost_with_a_program(prefix):
@@ -175,15 +203,3 @@ def test_the_checkout_of_the_guide_on_partitions_charges_twice_until_it_is_fixed
     test = test.replace("Connect()", "Connect({.first_contact_timeout = std::chrono::minutes(1)})")
     program = compile_with_pkg_config(prefix, write(PACKAGE / f"checkout_{is_fixed}.cc", test), "-lgtest", "-lgtest_main")
     assert outcome in subprocess.run([program], env=with_sandbox(), capture_output=True, text=True, check=False).stdout
-
-
-@pytest.mark.cluster(nodes=1, starts=False)
-def test_a_program_reads_the_archive_with_the_second_library(prefix, cluster):
-    run("cmake", "--install", BUILD, "--component", "archive", "--prefix", prefix)
-    write(PACKAGE / "archive_source/CMakeLists.txt", ARCHIVE_PROJECT)
-    source = write(PACKAGE / "archive_source/archive.cc", PROGRAMS["archive"]).parent
-    out = build(source, "archive", f"-DCMAKE_PREFIX_PATH={prefix}")
-    (cluster.directory / "archive").mkdir()
-    cluster.start(archive=cluster.directory / "archive")
-    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/*/base-*")))
-    assert run_on(cluster, out / "archive") == OUTPUTS["archive"]

@@ -142,7 +142,7 @@ def run_tests(cluster, pattern, **env):
 # Some checks ask who leads, so a busy machine must not cause an election.
 @pytest.mark.cluster(extra=["--election-timeout=5000"])
 def test_the_whole_api_works_with_healthy_members(cluster):
-    run_tests(cluster, "-UndoModel.*:RefusedCertificate.*:SandboxTest.*")
+    run_tests(cluster, "-UndoModel.*:RefusedCertificate.*:SandboxTest.*:Traced.*:NoQuorum.*")
 
 
 def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():

@@ -60,9 +60,10 @@ class Tables : public testing::Test {
   }
   Options CountingOptions() {
     Options options = LiveOptions();
-    options.on_worker_error = [this](const Status& error) {
+    options.observer.on_log = [this](const LogRecord& entry) {
+      if (entry.level != LogRecord::Level::kWarning) return;
       ++errors_;
-      lost_claims_ += ErrorKindOf(error) == ErrorKind::kClaimLost;
+      lost_claims_ += ErrorKindOf(entry.error) == ErrorKind::kClaimLost;
     };
     return options;
   }
@@ -350,7 +351,8 @@ TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
 TEST_F(Tables, OnlyARebuildRevivesADroppedOrFailedIndex) {
   ASSERT_EQ(orders_.DropIndex(kv_, UniqueIndexOn(&Purchase::code)), Status());
   testing::internal::CaptureStderr();
-  EXPECT_EQ(orders_.Create(kv_), Status());
+  const Client without_observer(LiveOptions());
+  EXPECT_EQ(orders_.Create(without_observer.WithPrefix(prefix_)), Status());
   EXPECT_NE(testing::internal::GetCapturedStderr().find("code of 'orders' was dropped"),
             std::string::npos);
   for (int i = 0; i < 2; ++i) ASSERT_TRUE(orders_.Insert(kv_, {.code = "c"}).ok());

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "base/prng.h"
+#include "client/cpp/core/raw.h"
 #include "keel/keel.h"
 #include "tests/system/sdk/live_options.h"
 #include "tests/unit/client/cpp/faulty_channel.h"
@@ -188,11 +189,11 @@ class UndoModel : public testing::Test {
   Options FaultyOptions() {
     Options options = LiveOptions();
     options.backoff_min = Milliseconds(1);
-    options.wrap_channel = [this](const std::string& /*endpoint*/, Executor* executor,
+    WrapChannels(&options, [this](const std::string& /*endpoint*/, Executor* executor,
                                   std::unique_ptr<net::Channel> tcp) {
       return std::make_unique<FaultyChannel>(std::move(tcp), executor, ++channels_,
                                              FaultyChannel::Chances{}, &faults_);
-    };
+    });
     return options;
   }
 
@@ -282,12 +283,12 @@ TEST(WriteChangesLive, NamesTheChangesWhoseOutcomeIsUnknown) {
   FaultyChannel::Counts counts;
   Options options = LiveOptions();
   options.exactly_once = false;
-  options.wrap_channel = [&](const std::string& /*endpoint*/, Executor* executor,
+  WrapChannels(&options, [&](const std::string& /*endpoint*/, Executor* executor,
                              std::unique_ptr<net::Channel> tcp) {
     const FaultyChannel::Chances chances{
         .request_lost = 0, .answer_lost = 100, .twice = 0, .twice_later = 0};
     return std::make_unique<FaultyChannel>(std::move(tcp), executor, 1, chances, &counts);
-  };
+  });
   const Client client(options);
   const WriteReport report = WriteChanges(client.WithPrefix("write-unknown/"), NewKeys(300));
   EXPECT_TRUE(IsOutcomeUnknown(report.status)) << report.status;

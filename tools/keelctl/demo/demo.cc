@@ -20,13 +20,13 @@
 #include "base/process/child.h"
 #include "base/process/temp_directory.h"
 #include "base/text.h"
-#include "keel/archive.h"
 #include "keel/cluster.h"
 #include "keel/kv.h"
 #include "keel/queue.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/history/archive_reader.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -282,8 +282,9 @@ Status Tour::Restore() {
     // Reading waits until the archive has the last write.
     KEEL_ASSIGN_OR_RETURN(
         const auto archive,
-        keel::OpenArchive(cluster_.client(), {.directory = cluster_.archive(),
-                                              .work_directory = cluster_.directory()}));
+        keel::OpenArchive(cluster_.client(),
+                          {.directory = cluster_.archive(), .work_directory = cluster_.directory()},
+                          backup::Keys()));
     const Status archived = WaitInDemo("the archive", [&] {
       return archive->Read(keel::KeyRange::One("shop"), header.revision).ok();
     });

@@ -6,10 +6,10 @@
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/history/archive_reader.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/setup/backup_keys.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/libkeel_archive/archive_with_keys.h"
 
 namespace keel::ctl {
 

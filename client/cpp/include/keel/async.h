@@ -97,7 +97,7 @@ constexpr void CheckTemporary() {
 }
 
 // Returns an error if the caller is on the I/O thread: a blocking operation would wait there for
-// itself.
+// itself. It also returns one in a forked child.
 [[nodiscard]] Status CheckMayWait(const Dispatcher& core);
 // Calls `start` with a task, and waits until any thread has run that task.
 void WaitFor(OnceCallback<OnceCallback<>> start);

@@ -12,6 +12,9 @@
 // The destructor ends all running operations with CANCELLED and waits for the I/O thread. It must
 // not run on that thread, nor while another thread uses the client. Destroy watchers, leases, locks
 // and transactions first: if one is left, it fails too, but the client's thread is never freed.
+//
+// A forked child must make its own Client. There, the calls of an inherited one fail at once, and
+// destroying it, or its leases, locks, watchers and workers, does not affect the parent.
 #pragma once
 
 #include <memory>

@@ -85,8 +85,8 @@ struct KeptPrefix {
   Origin start;
 };
 
-// A source of the revisions that the cluster has compacted, such as OpenArchive() returns
-// (keel/archive.h). History calls it on the caller's thread, with whole keys, and reads keys only
+// A source of the revisions that the cluster has compacted, such as keelctl's reader of
+// archives. History calls it on the caller's thread, with whole keys, and reads keys only
 // after the cluster has allowed the user to read them. OUT_OF_RANGE means that it begins later.
 class Archive {
  public:

@@ -1,6 +1,5 @@
-// Includes all that most programs need of libkeel; docs/reference/sdk.md explains it. Four headers
-// need other libraries, and are left out: keel/asio.h, keel/json.h, keel/testing.h and
-// keel/archive.h.
+// Includes all that most programs need of libkeel; docs/reference/sdk.md explains it. Three headers
+// need other libraries, and are left out: keel/asio.h, keel/json.h and keel/testing.h.
 #pragma once
 
 #include "keel/cache.h"        // IWYU pragma: export
@@ -15,6 +14,7 @@
 #include "keel/live_config.h"  // IWYU pragma: export
 #include "keel/lock.h"         // IWYU pragma: export
 #include "keel/maintenance.h"  // IWYU pragma: export
+#include "keel/observer.h"     // IWYU pragma: export
 #include "keel/options.h"      // IWYU pragma: export
 #include "keel/pages.h"        // IWYU pragma: export
 #include "keel/queue.h"        // IWYU pragma: export

@@ -50,6 +50,8 @@ class Kv {
   [[nodiscard]] Kv WithTarget(Target target) const;
   // The history shows the note beside each write. It is UTF-8 text of at most 1,024 bytes.
   [[nodiscard]] Kv WithNote(std::string_view note) const;
+  // The calls join the trace of this W3C header, whatever ClientObserver::traceparent returns.
+  [[nodiscard]] Kv WithTraceParent(std::string_view header) const;
   [[nodiscard]] const View& view() const { return view_; }
 
   // ---- reads ----

@@ -15,7 +15,7 @@
 // only the names and values as they are.
 //
 // Any thread may call the methods. The check and the callback run one at a time on a thread of the
-// config, so they may block and use the client. Warnings go to standard error. The Client must
+// config, so they may block and use the client. Warnings go to the observer. The Client must
 // outlive the config.
 #pragma once
 

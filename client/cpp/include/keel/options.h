@@ -1,5 +1,4 @@
-// Options of a client: endpoints, timeouts, retries, limits, and hooks that replace parts of the
-// transport.
+// Options of a client: endpoints, timeouts, retries, limits and hooks.
 //
 // Plain values whose defaults suit a cluster in one region. The Client copies them when it is
 // constructed. A duration of zero means "none" or "never" where that makes sense.
@@ -16,14 +15,14 @@
 #include <vector>
 
 #include "base/status.h"
+#include "keel/observer.h"
 #include "net/tls/options.h"
 
 namespace keel {
 
-class Executor;
-namespace net {
-class Channel;
-}  // namespace net
+namespace internal {
+struct TestHooks;
+}  // namespace internal
 
 using Milliseconds = std::chrono::milliseconds;
 
@@ -127,10 +126,8 @@ struct Options {
   size_t stream_buffer_bytes_max = size_t{4} << 20;
 
   // ---- hooks ----
-  // Gets the failures of the queues' workers: each failed task, each lost claim, and each kind of
-  // error of an outage once. It runs on the I/O thread, and must not block or throw. Empty: they
-  // are written to standard error.
-  std::function<void(const Status&)> on_worker_error = {};
+  // Gets the log and a report of each call, and supplies the context of traces.
+  ClientObserver observer = {};
   // If false, the client has no thread and works only while Client::Run() or RunReady() is called.
   bool own_thread = true;
   // Seed of all random choices; 0: the operating system provides one.
@@ -138,11 +135,8 @@ struct Options {
   // Returns metadata for each attempt of each call, such as {"authorization", token}. The client
   // calls it on the I/O thread.
   std::function<std::vector<std::pair<std::string, std::string>>()> credentials = {};
-  // Wraps or replaces the channel that carries the calls to `endpoint`, for tests and tracing. The
-  // returned channel runs on `executor`, which belongs to the client.
-  std::function<std::unique_ptr<net::Channel>(const std::string& endpoint, Executor* executor,
-                                              std::unique_ptr<net::Channel> tcp)>
-      wrap_channel = {};
+  // Only Keel's own tests can set this.
+  std::shared_ptr<const internal::TestHooks> test_hooks = {};
 };
 
 }  // namespace keel

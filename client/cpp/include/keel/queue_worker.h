@@ -3,7 +3,7 @@
 //
 // The function gets a transaction, whose commit also finishes the task. So the function runs again
 // after a conflict. If it returns an error or throws, the worker fails the task with the error's
-// text, and tells Options::on_worker_error. If it fails the task itself with Queue::Fail(), its
+// text, and logs a warning. If it fails the task itself with Queue::Fail(), its
 // writes commit with that. The worker extends the claim for as long as the function runs, and goes
 // on after any error. The timeout of the Kv limits each call to the cluster, and not the function.
 // The worker also stops when its client is destroyed.
@@ -13,6 +13,7 @@
 #include <exception>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "keel/transaction.h"
@@ -23,6 +24,9 @@ struct WorkOptions {
   size_t workers = 1;  // so many tasks run at once
   // If the process dies, another one gets its tasks after this time at the latest.
   Milliseconds claim{30'000};
+  // The timeout of QueueWorker::Stop() without an argument, of its destructor, and of a
+  // cancellation. Without one, each call that still runs may take the whole timeout of the Kv.
+  std::optional<Milliseconds> stop_timeout = {};
 };
 
 namespace internal {
@@ -57,17 +61,21 @@ class [[nodiscard]] QueueWorker {
   QueueWorker(const internal::WorkRequest& request, std::function<Status(internal::TaskRun&)> run);
   QueueWorker(QueueWorker&& other) noexcept;
   QueueWorker& operator=(QueueWorker&& other) noexcept;
-  // Calls Stop().
+  // Calls Stop(), and waits for functions that still run.
   ~QueueWorker();
 
   // Claims no further tasks, and waits until those that it has claimed have run. Any thread may
   // call it, except the worker's own and the client's I/O thread.
   void Stop();
+  // Waits for at most `timeout`, even without a quorum. Then it gives up the remaining tasks, and
+  // returns false: their transactions fail at once, and other workers get them when their claims
+  // have ended. A function that has not returned yet goes on.
+  bool Stop(Milliseconds timeout);
 
  private:
   class Threads;
 
-  std::unique_ptr<Threads> threads_;
+  std::shared_ptr<Threads> threads_;
 };
 
 }  // namespace keel

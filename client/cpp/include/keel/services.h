@@ -6,7 +6,7 @@
 //   if (const auto instance = orders->Pick()) Call(instance->address);
 //
 // docs/guides/services.md says what happens in an outage. Any thread may call the methods. Both
-// classes can be moved, and their destructors close them. Warnings go to standard error. The Client
+// classes can be moved, and their destructors close them. Warnings go to the observer. The Client
 // must outlive them.
 #pragma once
 
@@ -71,9 +71,9 @@ class [[nodiscard]] Registration {
   void Close();
 
  private:
-  explicit Registration(std::unique_ptr<KeptKey> key);
+  explicit Registration(std::shared_ptr<KeptKey> key);
 
-  std::unique_ptr<KeptKey> key_;
+  std::shared_ptr<KeptKey> key_;
 };
 
 struct ResolveOptions {

@@ -3,7 +3,9 @@
 // Plain values; any thread may use them.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -41,6 +43,14 @@ struct View {
   ReadMode read;
   std::optional<Target> target;
   std::vector<std::pair<std::string, std::string>> metadata;
+  std::string traceparent;
+  // Once this is true, calls end with CANCELLED. Only a worker's view has it.
+  std::shared_ptr<const std::atomic<bool>> is_abandoned;
 };
+
+namespace internal {
+// Returns a view whose calls stay in the current thread's trace, whichever thread makes them.
+[[nodiscard]] View InCurrentTrace(View view);
+}  // namespace internal
 
 }  // namespace keel

@@ -22,14 +22,5 @@ TEST(Clones, AWriteLeavesASessionThatACloneUses) {
   }
 }
 
-TEST(Clones, AForkedChildMustNotUseTheClientOfItsParent) {
-  GTEST_FLAG_SET(death_test_style, "fast");  // The other style does not fork this client.
-  Options options;
-  options.own_thread = false;
-  const Client client(options);
-  EXPECT_DEATH((void)client.Put("k", "v"), "make a new one after fork");
-  EXPECT_DEATH((void)client.GetMany({"k"}), "make a new one after fork");
-}
-
 }  // namespace
 }  // namespace keel

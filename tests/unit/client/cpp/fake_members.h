@@ -107,10 +107,10 @@ class FakeMembers {
                     .backoff_min = Milliseconds(1),
                     .backoff_max = Milliseconds(20),
                     .seed = 7};
-    options.wrap_channel = [this](const std::string& endpoint, Executor* executor,
+    WrapChannels(&options, [this](const std::string& endpoint, Executor* executor,
                                   std::unique_ptr<net::Channel> /*tcp*/) {
       return std::make_unique<MemberChannel>(this, MemberAt(endpoint), executor);
-    };
+    });
     return options;
   }
 

@@ -72,6 +72,17 @@ TEST_F(LoginTest, TheOtherMembersAreDiscoveredAfterTheLogin) {
   EXPECT_EQ(found.get_future().wait_for(Seconds(60)), std::future_status::ready);
 }
 
+// Otherwise the destructor of a lease could wait for the client's whole timeout.
+TEST_F(LoginTest, ACallEndsAtItsOwnTimeoutWhileTheLoginHangs) {
+  members_.Serve("/etcdserverpb.Auth/Authenticate",
+                 [](const ReceivedRequest& /*received*/) { return Answer{.silent = true}; });
+  Options options = As("ann", "secret");
+  options.timeout = Milliseconds(0);
+  const Client client(options);
+  EXPECT_EQ(client.WithTimeout(Milliseconds(200)).Get("k").status().code(),
+            Code::kDeadlineExceeded);
+}
+
 TEST_F(LoginTest, AWrongPasswordIsReportedAtOnce) {
   const Client client(As("ann", "wrong"));
   EXPECT_EQ(client.Get("k").status().code(), Code::kInvalidArgument);

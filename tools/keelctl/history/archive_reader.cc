@@ -1,6 +1,6 @@
 // An archive has commands, not their effects. So a base is unpacked into the work directory, and
 // the commands are applied to it as far as needed.
-#include "keel/archive.h"
+#include "tools/keelctl/history/archive_reader.h"
 
 #include <algorithm>
 #include <chrono>
@@ -20,7 +20,6 @@
 #include "server/backup/restore/archive_follower.h"
 #include "server/backup/restore/target.h"
 #include "server/backup/s3/address.h"
-#include "tools/libkeel_archive/archive_with_keys.h"
 
 namespace keel {
 namespace {
@@ -210,12 +209,6 @@ Result<Origin> ArchiveHistory::VisitChanges(const HistoryRequest& request, const
 }
 
 }  // namespace
-
-Result<std::unique_ptr<Archive>> OpenArchive(const Client& client, ArchiveOptions options) {
-  PosixFileSystem files;
-  KEEL_ASSIGN_OR_RETURN(backup::Keys keys, backup::Keys::ReadKeyFile(&files, options.key_file));
-  return OpenArchive(client, std::move(options), std::move(keys));
-}
 
 Result<std::unique_ptr<Archive>> OpenArchive(const Client& client, ArchiveOptions options,
                                              backup::Keys keys) {

@@ -127,14 +127,14 @@ Operation Kv::StartGet(GetRequest request, Done<Result<GetResult>> done) const {
       });
 }
 
-Result<PutRequest> Kv::PlanPut(std::string key, Result<std::string> value, PutOptions options) {
-  if (!value.ok()) return internal::NameKeyIn(value.status(), key);
-  return PutRequest(std::move(key), std::move(*value), options);
+Kv::EncodedPut Kv::PlanPut(std::string key, Result<std::string> value, PutOptions options) {
+  Status error = value.ok() ? Status() : internal::NameKeyIn(value.status(), key);
+  return {PutRequest(std::move(key), std::move(value).value_or(""), options), std::move(error)};
 }
 
-Operation Kv::StartPutEncoded(Result<PutRequest> request, Done<Result<PutResult>> done) const {
-  if (request.ok()) return StartPut(std::move(*request), std::move(done));
-  done(request.status());
+Operation Kv::StartPutEncoded(EncodedPut put, Done<Result<PutResult>> done) const {
+  if (put.error.ok()) return StartPut(std::move(put.request), std::move(done));
+  done(std::move(put.error));
   return {};
 }
 

@@ -101,6 +101,11 @@ std::string FieldValues::Print() const {
   return json.empty() ? json : json + "}";
 }
 
+QueryParts::QueryParts() = default;
+QueryParts::QueryParts(const QueryParts& other) = default;
+QueryParts& QueryParts::operator=(const QueryParts& other) = default;
+QueryParts::~QueryParts() = default;
+
 void QueryParts::Where(const std::string& name, JsonSource value) {
   KeepFirstError(&status, equal.Set(name, value));
 }
@@ -130,6 +135,11 @@ void UpdateParts::Set(FieldValues UpdateParts::* list, const std::string& name, 
 }
 
 // ---- reads ----
+
+void AppendQueries(const ReadRequest& more, ReadRequest* request) {
+  if (!more.ok()) *request = more.status();
+  if (request->ok()) (*request)->insert((*request)->end(), more->begin(), more->end());
+}
 
 Result<std::string> TableCalls::ToKeyPart(const Transaction& txn, const RowId& id) {
   if (!id.reference() || !id.reference()->is_pending()) return id.key_part();

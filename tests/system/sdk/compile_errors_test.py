@@ -48,6 +48,7 @@ WRONG_FIELDS = {
     "(void)Set(&Order::placed, std::chrono::system_clock::now())": WRONG_TYPE,
     '(void)kv.Put("k", Undeclared::kOnly)': "KEEL_ENUM",
     '(void)kv.Put("k", std::chrono::steady_clock::now())': "system_clock",
+    "for (auto& stop : OrThrow(orders.Get(kv, 1))->stops) text += stop.city": "temporary optional can dangle",
     "(void)Add(&Order::user, 1)": "needs an integer field",
     "(void)IndexOn(&Order::weight)": "can be indexed",
     '(void)Where(&Order::user, "ann").OrderBy(&Address::city)': OTHER_ROW,
@@ -99,7 +100,7 @@ TEMPORARIES = (
 def errors_of(tmp_path_factory):
     header = tmp_path_factory.mktemp("compile_errors") / "all.h"
     header.write_text(HEADER, encoding="utf-8")
-    compiler = ["g++", "-std=c++20", f"-I{ROOT}", f"-I{ROOT}/client/cpp/include"]
+    compiler = ["g++", "-std=c++20", "-DKEEL_IN_APPLICATION", f"-I{ROOT}", f"-I{ROOT}/client/cpp/include"]
     subprocess.run([*compiler, header], check=True)
 
     def compile_case(statement="", declaration=""):

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -115,6 +116,15 @@ TEST_F(Rows, ARowThatDoesNotFitFailsItsQueryUnlessItIsSkipped) {
   std::vector<SaleLine> lines{{"teapot"}};
   EXPECT_EQ(sales_.Update(kv_, page.unfit[0].id, Set(&Sale::lines, std::move(lines))), Status());
   EXPECT_EQ(IdsFoundBy({}), "12");
+}
+
+TEST_F(Rows, ATaskThatDoesNotFitFailsItsClaim) {
+  const Queue<SaleLine> lines("lines");
+  ASSERT_EQ(lines.Create(kv_), Status());
+  const Queue<std::map<std::string, int>> counts("lines");
+  ASSERT_TRUE(counts.Enqueue(kv_, {{"item", 1}}).ok());
+  const Status error = lines.Claim(kv_, {.timeout = std::chrono::minutes(10)}).status();
+  EXPECT_TRUE(error.message().starts_with("the body of task 1")) << error;
 }
 
 TEST_F(Rows, ALoopOutlivesATemporaryResult) {

@@ -195,9 +195,13 @@ class Kv {
       });
     }
   }
-  [[nodiscard]] static Result<PutRequest> PlanPut(std::string key, Result<std::string> value,
-                                                  PutOptions options);
-  Operation StartPutEncoded(Result<PutRequest> request, Done<Result<PutResult>> done) const;
+  struct EncodedPut {
+    PutRequest request;
+    Status error;  // of the codec
+  };
+  [[nodiscard]] static EncodedPut PlanPut(std::string key, Result<std::string> value,
+                                          PutOptions options);
+  Operation StartPutEncoded(EncodedPut put, Done<Result<PutResult>> done) const;
   Operation StartRenew(PutRequest request, Done<Result<PutResult>> done) const;
   [[nodiscard]] static Txn PlanSwap(std::string key, Revision expected,
                                     std::optional<std::string> value, SwapOptions options);

@@ -54,6 +54,8 @@ template <class T>
 struct Unwrapped : std::type_identity<T> {};
 template <class T>
 struct Unwrapped<std::optional<T>> : std::type_identity<T> {};
+template <class T>
+struct Unwrapped<Optional<T>> : std::type_identity<T> {};
 template <class Field>
 using FieldType = typename Unwrapped<MemberOf<Field>>::type;
 
@@ -182,6 +184,12 @@ struct FieldValues {
 
 // These two keep their first error for the operation.
 struct QueryParts {
+  // These are not inline, because the maps make them slow to compile.
+  QueryParts();
+  QueryParts(const QueryParts& other);
+  QueryParts& operator=(const QueryParts& other);
+  ~QueryParts();
+
   void Where(const std::string& name, JsonSource value);
   void OrderBy(const std::string& name);
   void Bound(std::string QueryRequest::* bound, const std::string& name, JsonSource value);

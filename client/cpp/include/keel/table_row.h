@@ -121,6 +121,9 @@ class TableCalls {
   std::string name_;
 };
 
+// An error in either one becomes that of the request.
+void AppendQueries(const ReadRequest& more, ReadRequest* request);
+
 template <class T>
 EncodedRow EncodeRow(const T& row, References references = {}) {
   Result<std::string> json = EncodeJson(SourceOf(row), &references);
@@ -160,9 +163,7 @@ class RowRead {
   friend class Transaction;
 
   void AddQueries(const Transaction& txn, internal::ReadRequest* request) const {
-    const internal::ReadRequest own = table_.PlanGets(txn, ids_, fields_);
-    if (!own.ok()) *request = own.status();
-    if (request->ok()) (*request)->insert((*request)->end(), own->begin(), own->end());
+    internal::AppendQueries(table_.PlanGets(txn, ids_, fields_), request);
   }
   // Takes the answers from `next` on, and keeps the first error.
   Value Decode(const internal::ReadResult& read, size_t* next, Status* error) const {

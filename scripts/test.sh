@@ -203,6 +203,7 @@ stage_search() {
 
 stage_slow() {
   local failed=0
+  ensure_packages packaging-test
   prepare_system_tests
   build release client_driver_{retry_without_session,watch_resumes_late}
   run_ctest release --label-regex '^slow$' || failed=1

@@ -91,6 +91,7 @@ Cache::Cache(const Kv& kv, size_t values_max) : state_(std::make_shared<State>(k
 
 uint64_t Cache::hits() const { return state_->hits(); }
 uint64_t Cache::misses() const { return state_->misses(); }
+const Dispatcher* Cache::core() const { return state_->core(); }
 
 Cache::Stored Cache::GetStored(const std::string& key) const {
   if (std::optional<std::string> value = state_->Find(key)) return value;

@@ -2,6 +2,7 @@
 
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/host/observe.h"
 
 namespace keel {
 
@@ -53,6 +54,24 @@ Status internal::CheckMayWait(const Dispatcher& core) {
   return FailedPrecondition(
       "a blocking operation was called on the client's I/O thread, where it would wait for "
       "itself: pass a completion token instead");
+}
+
+Status internal::StatusOf(const std::exception_ptr& thrown) {
+  try {
+    std::rethrow_exception(thrown);
+  } catch (const Error& error) {
+    return error.status().ok() ? Unknown("an Error was thrown with an OK Status") : error.status();
+  } catch (const std::exception& error) {
+    return Unknown(error.what());
+  } catch (...) {
+    return Unknown("the function has thrown an exception");
+  }
+}
+
+void internal::LogException(const Dispatcher* core, const char* function) {
+  const ClientObserver none;
+  WriteLog(core == nullptr ? none : core->options().observer, LogRecord::Level::kWarning,
+           std::string(function) + " has thrown an exception", StatusOf(std::current_exception()));
 }
 
 void internal::WaitFor(OnceCallback<OnceCallback<>> start) {

@@ -191,6 +191,8 @@ Status Lease::End(std::optional<Milliseconds> timeout) {
                       [&](Done<Status> done) { StartRevoke(timeout, std::move(done)); });
 }
 
+const Dispatcher* Lease::core() const { return state_ == nullptr ? nullptr : state_->core; }
+
 Operation Lease::StartRevoke(std::optional<Milliseconds> timeout, Done<Status> done) {
   const std::shared_ptr<State> state = std::move(state_);
   if (state != nullptr) state->End();

@@ -41,6 +41,7 @@ class Lock::Holder {
     if (!is_released_) (void)Release(/*is_destructor=*/true);
   }
 
+  [[nodiscard]] const Dispatcher* core() const { return kv_.view().core; }
   [[nodiscard]] Milliseconds timeout() const { return kv_.view().timeout; }
   [[nodiscard]] LossMonitor& monitor() const { return *monitor_; }
   [[nodiscard]] bool alive() const {
@@ -99,6 +100,8 @@ Operation Lock::StartAcquire(const Kv& kv, const std::string& name, std::string 
         done(std::move(lock));
       });
 }
+
+const Dispatcher* Lock::core() const { return holder_ == nullptr ? nullptr : holder_->core(); }
 
 bool Lock::alive() const { return holder_ != nullptr && holder_->alive(); }
 

@@ -196,16 +196,7 @@ TaskRun::TaskRun(const WorkRequest& work, StoredTask claimed, Done<Status> on_en
       done(std::move(on_end)) {}
 
 void TaskRun::Report(const std::exception_ptr& thrown, Status status) {
-  try {
-    if (thrown != nullptr) std::rethrow_exception(thrown);
-  } catch (const Error& error) {
-    status = error.status();
-  } catch (const std::exception& error) {
-    status = Unknown(error.what());
-  } catch (...) {
-    status = Unknown("the function has thrown an exception");
-  }
-  done(std::move(status));
+  done(thrown != nullptr ? StatusOf(thrown) : std::move(status));
 }
 
 Operation internal::StartWork(const WorkRequest& request, TaskRunner run, Done<Status> done) {

@@ -35,7 +35,11 @@ Operation Watcher::StartWait(const std::shared_ptr<State>& state, Milliseconds t
 }
 
 void Watcher::RequestProgress() { state_->RequestProgress(); }
-void Watcher::Cancel() { state_->End(Cancelled("the watch was cancelled")); }
+void Watcher::Cancel() {
+  state_->is_cancelled_by_owner = true;
+  state_->End(Cancelled("the watch was cancelled"));
+}
+const Dispatcher* Watcher::core() const { return state_->core(); }
 std::shared_ptr<Cancellable> Watcher::source() const { return state_; }
 Revision Watcher::arrived_before() const { return state_->next(); }
 Revision Watcher::compact_revision() const { return state_->compacted(); }
@@ -56,10 +60,10 @@ Operation Watcher::StartNextFor(const std::shared_ptr<State>& state, Millisecond
 
 Watcher::Iterator& Watcher::Iterator::operator++() {
   Result<WatchBatch> next = watcher_->Next();
-  if (next.ok()) {
-    batch_ = std::move(*next);
-  } else {
+  if (!next.ok() && watcher_->state_->is_cancelled_by_owner) {
     watcher_ = nullptr;
+  } else {
+    batch_ = OrThrow(std::move(next));
   }
   return *this;
 }

@@ -78,7 +78,7 @@ def is_banned(name, banned):
 
 
 # These folders are projects of their own, which are built outside the tree.
-OWN_PROJECTS = ("examples/starter/", "tests/system/sdk/consumer/")
+OWN_PROJECTS = ("examples/starter/", "tests/system/sdk/consumer/", "tests/system/sdk/drogon/")
 
 
 def check_arrows(source):

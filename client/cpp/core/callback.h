@@ -6,6 +6,7 @@
 // as it returns.
 #pragma once
 
+#include <exception>
 #include <functional>
 #include <memory>
 #include <utility>
@@ -25,18 +26,26 @@ class Callback {
 
   [[nodiscard]] explicit operator bool() const { return given_; }
 
-  // Call this on the I/O thread, but not from inside the function.
-  void Call(Argument argument) {
+  // Call this on the I/O thread, but not from inside the function. If the function throws, this
+  // logs the exception and returns it.
+  std::exception_ptr Call(Argument argument) {
     MutexLock lock(&mutex_);
-    if (closed_ || !given_) return;
+    if (closed_ || !given_) return nullptr;
     running_ = true;
     Function* const function = &function_;  // nothing changes it while running_ is set
     lock.Unlock();
-    (*function)(std::forward<Argument>(argument));
+    std::exception_ptr thrown;
+    try {
+      (*function)(std::forward<Argument>(argument));
+    } catch (...) {
+      internal::LogException(core_, "a callback");
+      thrown = std::current_exception();
+    }
     lock.Lock();
     if (closed_) Destroy();
     running_ = false;
     finished_.NotifyAll();
+    return thrown;
   }
 
   // Any thread may call this.

@@ -152,7 +152,11 @@ net::Metadata Dispatcher::Credentials() const {
   metadata.Add({"keel-details", "true"});
   if (!login_.token().empty()) metadata.Add({"token", login_.token()});
   if (!options_.credentials) return metadata;
-  for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});
+  try {
+    for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});
+  } catch (...) {
+    internal::LogException(this, "Options::credentials");
+  }
   return metadata;
 }
 

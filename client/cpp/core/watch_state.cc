@@ -56,7 +56,7 @@ Watcher::State::State(const View& view, WatchRequest request, OnBatch on_batch)
       next_(request_.start) {}
 
 void Watcher::State::Start() {
-  if (core_->process().IsForked()) return on_batch_.Call(status());
+  if (core_->process().IsForked()) return (void)on_batch_.Call(status());
   core_->Post([self = shared_from_this()] { self->Open(); });
 }
 
@@ -273,7 +273,10 @@ bool Watcher::State::Deliver(WatchBatch batch) {
   if (has_ended()) return false;
   if (on_batch_) {
     lock.Unlock();
-    on_batch_.Call(std::move(batch));
+    // The function has missed changes, so it must not get the later ones.
+    if (const std::exception_ptr thrown = on_batch_.Call(std::move(batch))) {
+      End(internal::StatusOf(thrown));
+    }
     return status().ok();
   }
   if (waiter_) {

@@ -4,6 +4,7 @@
 // the reader's thread uses; it is never held during a callback.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -45,6 +46,8 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   [[nodiscard]] Header end_header() const;
   [[nodiscard]] uint64_t reconnects() const;
   [[nodiscard]] Dispatcher* core() const { return core_; }
+
+  std::atomic<bool> is_cancelled_by_owner = false;
 
  private:
   class Observer;

@@ -26,7 +26,7 @@ KEEL_JSON(Article, id, title, text, language, author, version, published_ms, edi
 
 // `version` in the request is the version that the author has edited, or 0 for a new article.
 Async<Json> PutArticle(const Request& request, Transaction& txn) {
-  const auto stored = co_await txn.Get<Article>(kTexts + request.id, kOrThrow);
+  const auto stored = co_await txn.Get<Article>(kTexts + request.id, use_awaitable);
   const Article old = stored.value_or(Article{.published_ms = NowMs()});
   const Article article{.id = request.id,
                         .title = request.Text("title", 200),
@@ -56,7 +56,7 @@ Async<Json> ListArticles(const Request& request, Transaction& txn) {
 
 Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
   static const keel::Cache cache(Keel().WithPrefix(kTexts).WithTimeout(RequestTimeout()));
-  const auto article = co_await cache.Get<Article>(request.id, kOrThrow);
+  const auto article = co_await cache.Get<Article>(request.id, use_awaitable);
   Metric("shop_cache_hits_total") = static_cast<double>(cache.hits());
   Metric("shop_cache_misses_total") = static_cast<double>(cache.misses());
   co_return Require(article, "article");
@@ -67,7 +67,7 @@ Async<Json> ListVersions(const Request& request, Transaction& /*txn*/) {
   Json versions = Json::array();
   keel::GetRequest read(keel::KeyRange::One(kTexts + request.id));
   while (versions.size() < kVersionsListedMax) {
-    keel::Result<keel::GetResult> result = co_await Home(request.context).Get(read, use_awaitable);
+    auto [result] = co_await Home(request.context).Get(read, as_tuple(use_awaitable));
     // Keel has compacted the older revisions.
     if (result.status().code() == keel::Code::kOutOfRange) break;
     const keel::GetResult found = OrThrow(std::move(result));

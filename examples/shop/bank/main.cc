@@ -22,12 +22,12 @@ Async<> AnswerAgain(Service* service, std::string request_id, Json answer) {
 Async<Json> Execute(Service* service, const Request& request, Transaction& txn) {
   Transfer transfer = request.body;
   const std::string key = "bank/transfers/" + transfer.id;
-  const auto earlier = co_await txn.Get<Transfer>(key, kOrThrow);
+  const auto earlier = co_await txn.Get<Transfer>(key, use_awaitable);
   if (earlier) co_return *earlier;
   transfer.accepted =
       transfer.card == "good" || transfer.card == "slow" || transfer.card == "twice";
   txn.Put(key, transfer);
-  co_await txn.Commit(kOrThrow);
+  co_await txn.Commit(use_awaitable);
   if (transfer.card == "twice") Spawn(AnswerAgain(service, request.context.request_id, transfer));
   if (transfer.card == "slow") {
     co_await Sleep(kSlowReplyDelay);

@@ -23,6 +23,7 @@
 namespace shop {
 
 using namespace std::chrono_literals;
+using boost::asio::as_tuple;
 using boost::asio::use_awaitable;
 using Json = nlohmann::json;
 using Duration = std::chrono::milliseconds;

@@ -18,12 +18,12 @@ namespace shop {
 namespace {
 
 Async<> FollowChanges(std::string prefix, std::function<void(const keel::Event&)> on_change) {
-  const auto start = co_await Keel().Get(keel::KeyRange::One(prefix), kOrThrow);
+  const auto start = co_await Keel().Get(keel::KeyRange::One(prefix), use_awaitable);
   keel::Watcher watcher(
       Keel(), {.range = keel::KeyRange::Prefix(prefix), .start = start.header.revision.Next()});
   on_change(keel::Event());
   while (true) {
-    const auto batch = co_await watcher.Next(kOrThrow);
+    const auto batch = co_await watcher.Next(use_awaitable);
     for (const keel::Event& event : batch.events) on_change(event);
   }
 }
@@ -77,7 +77,7 @@ Async<> RunTransaction(keel::Kv kv, std::function<Async<>(Transaction&)> work) {
     if (++attempts > 1) ++Metric("shop_conflicts_total");
     return work(txn);
   };
-  co_await Transact(kv, counted, kOrThrow);
+  co_await Transact(kv, counted, use_awaitable);
 }
 
 void Watch(std::string prefix, std::function<void(const keel::Event&)> on_change) {

@@ -1,4 +1,4 @@
-// The shop's connection to Keel. With kOrThrow, libkeel throws its errors as a keel::Error, which
+// The shop's connection to Keel. An awaited call throws its error as a keel::Error, which
 // ends the request with status 503.
 #pragma once
 
@@ -13,7 +13,6 @@
 
 namespace shop {
 
-using keel::kOrThrow;
 using keel::Table;
 using keel::Transaction;
 

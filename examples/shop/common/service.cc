@@ -127,7 +127,7 @@ Json ToPage(const keel::Result<keel::RowPage<Json>>& page) {
 
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
   const auto rows = co_await txn.ListAfter<Json>(
-      prefix, request.Parameter("after"), {.descending = true, .limit = kPageSize}, kOrThrow);
+      prefix, request.Parameter("after"), {.descending = true, .limit = kPageSize}, use_awaitable);
   Json reply = {{"items", Json::array()}};
   for (const auto& row : rows) reply["items"].push_back(row.value);
   if (rows.size() == kPageSize) reply["next"] = rows.back().id;
@@ -280,7 +280,7 @@ Async<Json> Service::Call(RequestContext context, std::string service, std::stri
 
 // An instance is ready while a majority of Keel's members answers its reads.
 Async<> Service::CheckKeel() {
-  co_await Keel().Get("services/" + name_ + "/", kOrThrow);
+  co_await Keel().Get("services/" + name_ + "/", use_awaitable);
   ready_until_ = std::chrono::steady_clock::now() + LeaseTtl();
   co_await Sleep(Duration(LeaseTtl()) / 4);
 }

@@ -51,8 +51,9 @@ Async<> RunTasks(const Queue& queue, TaskHandler handler, Duration claim) {
   const auto run = [&](const keel::ClaimedTask<Json>& task, Transaction& txn) {
     return RunAndLog(queue, handler, task, txn);
   };
+  // The work ends only with CANCELLED, which is no failure here.
   (void)co_await queue.Work(Keel(), run, {.workers = kRunningTasksMax, .claim = claim},
-                            use_awaitable);
+                            as_tuple(use_awaitable));
 }
 
 }  // namespace shop

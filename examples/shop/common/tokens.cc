@@ -82,7 +82,7 @@ Async<Claims> VerifyToken(Transaction& txn, std::string token) {
   if (!header.contains("kid") || !header["kid"].is_string()) throw InvalidToken();
   const std::string key_id = header["kid"];
   if (!IsName(key_id)) throw InvalidToken();
-  const auto key = co_await public_keys.Get(key_id, kOrThrow);
+  const auto key = co_await public_keys.Get(key_id, use_awaitable);
   if (!key ||
       !IsSignedBy(*key, token.substr(0, last_dot), FromBase64(token.substr(last_dot + 1)))) {
     throw InvalidToken();
@@ -91,7 +91,7 @@ Async<Claims> VerifyToken(Transaction& txn, std::string token) {
       Json::parse(FromBase64(token.substr(first_dot + 1, last_dot - first_dot - 1)));
   if (claims.exp * 1000 <= NowMs()) throw InvalidToken();
   // This read is not cached, so that a logout takes effect in all instances at once.
-  const auto revoked = co_await txn.Get(kRevokedTokens + claims.jti, kOrThrow);
+  const auto revoked = co_await txn.Get(kRevokedTokens + claims.jti, use_awaitable);
   if (revoked) throw InvalidToken();
   co_return claims;
 }

@@ -28,7 +28,7 @@ std::string IdOfTask(const Queue& queue, const keel::TableRow<Json>& task) {
 Async<std::vector<keel::TableRow<Json>>> FindDeadTasks(Transaction& txn, const Queue& queue) {
   const Table<Json> tasks(queue.name());
   const auto oldest = keel::OrderBy("dead_ms").Limit(kDeadTasksListedMax);
-  const auto page = co_await tasks.Query(txn, oldest, kOrThrow);
+  const auto page = co_await tasks.Query(txn, oldest, use_awaitable);
   co_return page.rows;
 }
 

@@ -17,9 +17,9 @@ constexpr int64_t kSuppliedMax = 1'000'000'000;
 }  // namespace
 
 Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
-  const auto items = co_await kItems.Query(txn, {}, kOrThrow);
-  const auto sold = co_await txn.List<int64_t>(kSold, kOrThrow);
-  const auto holds = co_await txn.List<int64_t>(kHolds, kOrThrow);
+  const auto items = co_await kItems.Query(txn, {}, use_awaitable);
+  const auto sold = co_await txn.List<int64_t>(kSold, use_awaitable);
+  const auto holds = co_await txn.List<int64_t>(kHolds, use_awaitable);
   Cart taken;
   for (const auto& [id, count] : sold) taken[id] += count;
   for (const auto& [id, count] : holds) taken[id.substr(0, id.find('/'))] += count;
@@ -40,11 +40,11 @@ Async<Json> PutItem(const Request& request, Transaction& txn) {
                   .cents = request.Number("cents", kCentsMax),
                   .supplied = request.Number("supplied", kSuppliedMax)};
   if (item.cents == 0) throw Error(400, "bad_request", "'cents' must be at least 1");
-  const auto sold = co_await txn.Get<int64_t>(kSold + request.id, kOrThrow);
+  const auto sold = co_await txn.Get<int64_t>(kSold + request.id, use_awaitable);
   if (sold > item.supplied) {
     throw Error(409, "bad_request", std::to_string(*sold) + " are already sold: supply more");
   }
-  const auto old = co_await kItems.Get(txn, request.id, kOrThrow);
+  const auto old = co_await kItems.Get(txn, request.id, use_awaitable);
   if (old) {
     kItems.Update(txn, request.id,
                   keel::Set(&Item::name, item.name)
@@ -76,14 +76,14 @@ Cart CartIn(const Request& request) {
 }
 
 Async<int64_t> CountHeldByOthers(Transaction& txn, std::string user, std::string item_id) {
-  const auto holds = co_await txn.List<int64_t>(kHolds + item_id + "/", kOrThrow);
+  const auto holds = co_await txn.List<int64_t>(kHolds + item_id + "/", use_awaitable);
   int64_t held = 0;
   for (const auto& [holder, count] : holds) held += holder == user ? 0 : count;
   co_return held;
 }
 
 Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
-  const auto stored = co_await txn.Get<Cart>(kCarts + user, kOrThrow);
+  const auto stored = co_await txn.Get<Cart>(kCarts + user, use_awaitable);
   const Cart old = stored.value_or(Cart());
   for (const auto& [item_id, count] : old) txn.Delete(kHolds + item_id + "/" + user);
   const keel::Expiry expiry{.ttl = std::chrono::seconds(FLAGS_cart_seconds)};
@@ -93,7 +93,7 @@ Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
 }
 
 Async<Json> GetCart(const Request& request, Transaction& txn) {
-  const auto cart = co_await txn.Get<Cart>(kCarts + request.user.sub, kOrThrow);
+  const auto cart = co_await txn.Get<Cart>(kCarts + request.user.sub, use_awaitable);
   co_return Json{{"items", cart.value_or(Cart())}};
 }
 
@@ -102,8 +102,8 @@ Async<Json> PutCart(const Request& request, Transaction& txn) {
   const std::string& user = request.user.sub;
   const Cart cart = CartIn(request);
   for (const auto& [item_id, count] : cart) {
-    const Item item = Require(co_await kItems.Get(txn, item_id, kOrThrow), "item");
-    const auto sold = co_await txn.Get<int64_t>(kSold + item_id, kOrThrow);
+    const Item item = Require(co_await kItems.Get(txn, item_id, use_awaitable), "item");
+    const auto sold = co_await txn.Get<int64_t>(kSold + item_id, use_awaitable);
     const int64_t held = co_await CountHeldByOthers(txn, user, item_id);
     if (sold.value_or(0) + held + count > item.supplied) {
       throw Error(409, "sold_out", "too few of '" + item_id + "' are left");

@@ -51,7 +51,7 @@ Async<Json> GetOrder(const Request& request, Transaction& txn) {
   const keel::Client* const cluster = co_await FindShard(txn, request.user.sub);
   while (true) {
     Transaction shard(OrdersIn(cluster, read_timeout));
-    const auto order = co_await shard.Get<Order>(key, kOrThrow);
+    const auto order = co_await shard.Get<Order>(key, use_awaitable);
     const auto left = std::chrono::floor<Duration>(until - std::chrono::steady_clock::now());
     if (!seen || left <= 0ms || (order && order->sequence > *seen))
       co_return Require(order, "order");
@@ -67,7 +67,7 @@ Async<Order> StoreOrder(RequestContext context, Order change) {
   const std::string key = change.user + "/" + change.id;
   Order order;
   const auto store = [&](Transaction& shard) -> Async<> {
-    const auto stored = co_await shard.Get<Order>(key, kOrThrow);
+    const auto stored = co_await shard.Get<Order>(key, use_awaitable);
     if (!stored && change.sequence > 0)
       throw Error(503, "unavailable", "the order is not here yet");
     order = stored.value_or(change);

@@ -15,7 +15,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
 
   // A repeated request gets the order that the first one has placed.
   const auto same = keel::Where(&Order::user, order.user).Where(&Order::request, order.request);
-  const auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
+  const auto earlier = co_await kRequests.Query(txn, same, use_awaitable);
   if (!earlier.rows.empty()) {
     Order first = earlier.rows.front().value;
     if (first.items != order.items) {
@@ -29,7 +29,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   if (order.items.empty()) throw Error(400, "bad_request", "an order needs at least one item");
   Cart cart = co_await ReplaceCart(txn, order.user, Cart());
   for (const auto& [item_id, count] : order.items) {
-    const Item item = Require(co_await kItems.Get(txn, item_id, kOrThrow), "item");
+    const Item item = Require(co_await kItems.Get(txn, item_id, use_awaitable), "item");
     // If the cart holds enough, the order reads nothing that other buyers change.
     int64_t held = 0;
     if (cart[item_id] < count) {
@@ -50,7 +50,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
        {.delay = std::chrono::seconds(FLAGS_pay_seconds)});
 
   // One Keel transaction writes all of the above, or nothing.
-  const keel::Status committed = co_await txn.Commit(use_awaitable);
+  const auto [committed] = co_await txn.Commit(as_tuple(use_awaitable));
   if (keel::IsOutOfBounds(committed)) throw Error(409, "sold_out", "too few items are left");
   OrThrow(committed);
   order.number = row.number();

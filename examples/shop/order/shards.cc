@@ -16,14 +16,14 @@ const std::string kShardOfUser = "order/shard-of/";
 
 Async<> AssignShard(Transaction& txn, std::string user) {
   const std::string key = kShardOfUser + user;
-  if (co_await txn.Get<Shard>(key, kOrThrow)) co_return;
-  const auto newest = co_await txn.Get<Shard>(kNewestShard, kOrThrow);
+  if (co_await txn.Get<Shard>(key, use_awaitable)) co_return;
+  const auto newest = co_await txn.Get<Shard>(kNewestShard, use_awaitable);
   txn.Put(key, newest.value_or(Shard()));
 }
 
 Async<const keel::Client*> FindShard(Transaction& home, std::string user) {
   const std::string key = kShardOfUser + user;
-  const auto shard = co_await home.Get<Shard>(key, kOrThrow);
+  const auto shard = co_await home.Get<Shard>(key, use_awaitable);
   if (!shard || shard->endpoints.empty()) co_return &Keel();
   static std::map<std::vector<std::string>, std::unique_ptr<keel::Client>> clients;
   std::unique_ptr<keel::Client>& known = clients[shard->endpoints];

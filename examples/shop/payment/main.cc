@@ -22,7 +22,7 @@ bool IsUnpaid(const Invoice& invoice) {
 }
 
 Async<Invoice> GetInvoice(Transaction& txn, std::string order) {
-  co_return Require(co_await kInvoices.Get(txn, order, kOrThrow), "order");
+  co_return Require(co_await kInvoices.Get(txn, order, use_awaitable), "order");
 }
 
 void SetStatus(const RequestContext& context, Transaction& txn, Invoice* invoice,

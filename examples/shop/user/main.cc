@@ -65,7 +65,7 @@ Async<std::string> HashPassword(std::string password, std::string salt) {
 
 // Throws unless the password is right. After too many failures, even the right one is refused.
 Async<> CheckPassword(Transaction& txn, std::string name, std::string password, std::string hash) {
-  const auto failures = co_await txn.List(kFailures + name + "/", kOrThrow);
+  const auto failures = co_await txn.List(kFailures + name + "/", use_awaitable);
   if (failures.size() >= kFailuresMax) {
     throw Error(429, "too_many_logins", "too many wrong passwords: wait five minutes");
   }
@@ -76,14 +76,14 @@ Async<> CheckPassword(Transaction& txn, std::string name, std::string password, 
     co_return;
   }
   txn.Put(kFailures + name + "/" + NewId(), true, {.ttl = kFailureLifetime});
-  co_await txn.Commit(kOrThrow);
+  co_await txn.Commit(use_awaitable);
   throw Error(401, "wrong_password", "the name or the password is wrong");
 }
 
 Async<Json> IssueToken(Transaction& txn, std::string name, std::string role) {
   const std::chrono::seconds token_lifetime(FLAGS_token_seconds);
   const std::chrono::seconds key_lifetime(FLAGS_key_seconds);
-  const auto stored = co_await txn.Get<SigningKey>(kSigningKey, kOrThrow);
+  const auto stored = co_await txn.Get<SigningKey>(kSigningKey, use_awaitable);
   const SigningKey key = stored ? *stored : NewSigningKey();
   if (!stored) {
     txn.Put(kSigningKey, key, {.ttl = key_lifetime});
@@ -103,7 +103,7 @@ std::string NameIn(const Request& request) {
 Async<Json> LogIn(const Request& request, Transaction& txn) {
   const std::string name = NameIn(request);
   const std::string password = request.Text("password", kPasswordLengthMax);
-  const auto stored = co_await kAccounts.Get(txn, name, kOrThrow);
+  const auto stored = co_await kAccounts.Get(txn, name, use_awaitable);
   // An unknown name gets the same reply as a wrong password, and after the same time.
   const Account account = stored ? *stored : Account{.password_hash = NewSalt()};
   co_await CheckPassword(txn, name, password, account.password_hash);
@@ -116,7 +116,7 @@ Async<Json> Register(const Request& request, Transaction& txn) {
   if (LengthOf(password) < kPasswordLengthMin) {
     throw Error(400, "short_password", "a password needs at least 8 characters");
   }
-  const auto existing = co_await kAccounts.Get(txn, name, kOrThrow);
+  const auto existing = co_await kAccounts.Get(txn, name, use_awaitable);
   if (!existing && name != "clerk") {
     Account account;
     account.password_hash = co_await HashPassword(password, NewSalt());
@@ -141,9 +141,10 @@ Async<Json> LogOut(const Request& request, Transaction& txn) {
 // The new role applies from the user's next login.
 Async<Json> SetRole(const Request& request, Transaction& txn) {
   // A clerk who has lost the role still has a token, and must not use it to get the role back.
-  const Account caller = Require(co_await kAccounts.Get(txn, request.user.sub, kOrThrow), "user");
+  const Account caller =
+      Require(co_await kAccounts.Get(txn, request.user.sub, use_awaitable), "user");
   if (caller.role != "clerk") throw Error(403, "clerks_only", "only a clerk may do this");
-  Require(co_await kAccounts.Get(txn, request.id, kOrThrow), "user");
+  Require(co_await kAccounts.Get(txn, request.id, use_awaitable), "user");
   const std::string role = request.Text("role", 16);
   if (role != "customer" && role != "clerk") {
     throw Error(400, "bad_request", "'role' must be customer or clerk");
@@ -160,7 +161,8 @@ Async<Json> RotateKey(const Request& /*request*/, Transaction& txn) {
 
 Async<Json> ListMails(const Request& request, Transaction& txn) {
   const auto page = request.PageOf(keel::Where("user", request.user.sub));
-  co_return ToPage(co_await kMails.Query(txn, page, use_awaitable));
+  const auto [mails] = co_await kMails.Query(txn, page, as_tuple(use_awaitable));
+  co_return ToPage(mails);
 }
 
 Async<> SendMail(const RequestContext& /*context*/, const Json& mail, Transaction& txn) {
@@ -171,14 +173,14 @@ Async<> SendMail(const RequestContext& /*context*/, const Json& mail, Transactio
 
 Async<> CreateClerk(std::string password) {
   Transaction txn(Home(RequestContext("", 5s)));
-  const auto existing = co_await kAccounts.Get(txn, "clerk", kOrThrow);
+  const auto existing = co_await kAccounts.Get(txn, "clerk", use_awaitable);
   if (existing) {
     co_return co_await Sleep(1h);
   }
   Account account{.role = "clerk"};
   account.password_hash = co_await HashPassword(password, NewSalt());
   kAccounts.InsertWithId(txn, "clerk", account);
-  co_await txn.Commit(kOrThrow);
+  co_await txn.Commit(use_awaitable);
 }
 
 }  // namespace

@@ -5,7 +5,9 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/deferred.hpp>
+#include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_future.hpp>
 #include <future>
 #include <memory>
@@ -42,6 +44,14 @@ class Tokens : public testing::Test {
       context_->run_for(Milliseconds(5));
     }
   }
+  // Runs a coroutine to its end, and rethrows its exception.
+  template <class Coroutine>
+  auto Finish(Coroutine coroutine) {
+    auto end = co_spawn(*context_, std::move(coroutine), asio::use_future);
+    context_->restart();
+    context_->run();
+    return end.get();
+  }
   // Returns a callback that runs on the context, and that `cancel_` cancels.
   auto StoreIn(std::optional<Status>* end) {
     const auto store = [end]<class Answer>(const Answer& answer) {
@@ -70,9 +80,7 @@ TEST_F(Tokens, ModifyRunsItsFunctionOnTheExecutorAndLosesNoUpdate) {
     ++tally.count;
   };
   int64_t sum = 0;
-  const auto add = [&](const std::exception_ptr& /*none*/, Result<Tally> row) {
-    sum += row->count;
-  };
+  const auto add = [&](Result<Tally> row) { sum += row->count; };
   for (int i = 0; i < 8; ++i) tallies_.Modify(kv_, 1, raise, asio::bind_executor(*context_, add));
   context_->run();
   EXPECT_EQ(sum, 36);
@@ -83,17 +91,74 @@ TEST_F(Tokens, AnExceptionOfTheFunctionReachesTheCallerAndWritesNothing) {
     txn.Put("never", 1);
     throw std::range_error("no");
   };
-  EXPECT_THROW((void)Transact(kv_, refuse, asio::use_future).get(), std::range_error);
+  EXPECT_EQ(Transact(kv_, refuse, asio::use_future).get(), Unknown("no"));
+  EXPECT_THROW(Finish(Transact(kv_, refuse, asio::use_awaitable)), std::range_error);
   EXPECT_FALSE(kv_.Get("never").value().has_value());
-  auto missing = co_spawn(*context_, tallies_.UpdateAndGet(kv_, 2, Add(&Tally::count, 1), kOrThrow),
-                          asio::use_future);
-  context_->run();
+}
+
+TEST_F(Tokens, AFailedWriteThrowsWhereverItsResultCouldBeDropped) {
+  const auto update = [&](auto token) {
+    return tallies_.Update(kv_, 2, Add(&Tally::count, 1), token);
+  };
   try {
-    missing.get();
+    Finish(update(asio::use_awaitable));
     ADD_FAILURE();
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kNotFound);
   }
+  EXPECT_THROW(Finish(update(asio::bind_executor(*context_, asio::use_awaitable))), Error);
+  EXPECT_THROW(Finish(update(asio::deferred)(asio::use_awaitable)), Error);
+  EXPECT_THROW(Finish(kv_.Renew("missing", Seconds(1), asio::use_awaitable)), Error);
+  // A Lock has no default value that could stand beside the exception.
+  const Lock held = Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}).value();
+  const auto wait = [&]() -> asio::awaitable<void> {
+    (void)co_await Lock::Acquire(kv_, "door", {.timeout = Milliseconds(1)}, asio::use_awaitable);
+  };
+  EXPECT_THROW(Finish(wait), Error);
+}
+
+TEST_F(Tokens, AsTupleYieldsTheResultOfACallAndOfATransaction) {
+  const auto read_text = [](Transaction& txn) -> asio::awaitable<Result<int>> {
+    txn.Put("text", "no number");
+    const Optional<int> number = co_await txn.Get<int>("text", asio::use_awaitable);
+    co_return *number;
+  };
+  const auto run = [&]() -> asio::awaitable<void> {
+    const auto [row] = co_await tallies_.Get(kv_, 1, asio::as_tuple(asio::use_awaitable));
+    EXPECT_TRUE(row.value().has_value());
+    const auto [renewed] =
+        co_await kv_.Renew("missing", Seconds(1), asio::as_tuple(asio::deferred));
+    EXPECT_EQ(renewed.status().code(), Code::kNotFound);
+    const auto [number] = co_await Transact(kv_, read_text, asio::as_tuple(asio::use_awaitable));
+    EXPECT_EQ(number.status().code(), Code::kFailedPrecondition);
+  };
+  Finish(run);
+}
+
+// With use_awaitable, `||` would drop the exception and wait for the timer.
+TEST_F(Tokens, AFailureWinsARaceWithAsTuple) {
+  const auto race = [&]() -> asio::awaitable<Status> {
+    using asio::experimental::awaitable_operators::operator||;
+    asio::steady_timer timer(*context_, std::chrono::minutes(5));
+    auto first = co_await (
+        tallies_.Update(kv_, 2, Add(&Tally::count, 1), asio::as_tuple(asio::use_awaitable)) ||
+        timer.async_wait(asio::use_awaitable));
+    co_return first.index() == 0 ? std::get<0>(std::get<0>(first)) : Status();
+  };
+  EXPECT_EQ(ErrorKindOf(Finish(race)), ErrorKind::kNotFound);
+}
+
+TEST_F(Tokens, TheExceptionOfAHandlerGoesToItsExecutorOrElseToTheLog) {
+  const auto take_value = [](const Result<PutResult>& put) { (void)put.value(); };
+  kv_.Renew("missing", Seconds(1), asio::bind_executor(*context_, take_value));
+  EXPECT_THROW(context_->run(), Error);
+  std::promise<void> called;
+  kv_.Renew("missing", Seconds(1), [&](const Result<PutResult>& put) {
+    called.set_value();
+    take_value(put);
+  });
+  called.get_future().wait();
+  EXPECT_TRUE(kv_.Put("k", "the client goes on").ok());
 }
 
 TEST_F(Tokens, ADeferredOperationOwnsItsArguments) {
@@ -102,8 +167,8 @@ TEST_F(Tokens, ADeferredOperationOwnsItsArguments) {
   auto query =
       Table<Tally>("tallies").Query(kv_.WithNote("later"), Query<Tally>().Limit(1), asio::deferred);
   EXPECT_EQ(tallies_.Get(kv_, 1).value()->count, 0);
-  EXPECT_TRUE(std::move(modify)(asio::use_future).get().ok());
-  EXPECT_EQ(std::move(query)(asio::use_future).get()->rows.at(0).value.count, 5);
+  EXPECT_EQ(std::move(modify)(asio::use_future).get().count, 5);
+  EXPECT_EQ(std::move(query)(asio::use_future).get().rows.at(0).value.count, 5);
 }
 
 TEST_F(Tokens, ACancelledWaitForALockLeavesItsQueue) {
@@ -128,7 +193,7 @@ TEST_F(Tokens, ACancelledTransactionEndsWithAStatusAndWritesNothing) {
   const auto write = [&](Transaction& txn) -> asio::awaitable<void> {
     txn.Put("never", 1);
     cancel_.emit(asio::cancellation_type::terminal);
-    co_await txn.Get("other", kOrThrow);
+    co_await txn.Get("other", asio::use_awaitable);
   };
   auto end = Transact(kv_, write, asio::bind_cancellation_slot(cancel_.slot(), asio::use_future));
   EXPECT_EQ(end.get().code(), Code::kCancelled);
@@ -151,9 +216,9 @@ TEST_F(Tokens, AWorkerRunsCoroutinesAtOnceAndEndsAfterThem) {
   const auto run = [&](const ClaimedTask<int>& task, Transaction& txn) -> asio::awaitable<void> {
     if (task.attempts == 1) throw std::runtime_error("not yet");
     ++waiting;
-    Lock passed = co_await Lock::Acquire(kv_, "gate", {.ttl = Seconds(600)}, kOrThrow);
+    Lock passed = co_await Lock::Acquire(kv_, "gate", {.ttl = Seconds(600)}, asio::use_awaitable);
     tallies_.Update(txn, 1, Add(&Tally::count, 1));
-    co_await passed.Unlock(kOrThrow);
+    co_await passed.Unlock(asio::use_awaitable);
   };
   std::optional<Status> end;
   jobs_.Work(kv_, run, {.workers = 3, .claim = Seconds(600)}, StoreIn(&end));
@@ -171,7 +236,7 @@ TEST_F(Tokens, TheEndOfAContextCancelsItsOperations) {
   OrThrow(jobs_.Enqueue(kv_, 1));
   const auto run = [&](const ClaimedTask<int>& /*task*/,
                        Transaction& /*txn*/) -> asio::awaitable<void> {
-    co_await Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}, kOrThrow);
+    (void)co_await Lock::Acquire(kv_, "door", {.ttl = Seconds(600)}, asio::use_awaitable);
   };
   std::optional<Status> end;
   jobs_.Work(kv_, run, {.workers = 2, .claim = Seconds(3)}, StoreIn(&end));
@@ -203,10 +268,11 @@ TEST_F(Tokens, AContextMayOutliveTheClientOfItsCoroutines) {
   const Kv kv = other->WithPrefix(prefix_);
   OrThrow(jobs_.Enqueue(kv_, 1));
   const auto run = [&](const auto& /*task*/, Transaction& /*txn*/) -> asio::awaitable<void> {
-    const Lock lock = co_await Lock::Acquire(kv, "door", {.ttl = Seconds(600)}, kOrThrow);
+    const Lock lock =
+        co_await Lock::Acquire(kv, "door", {.ttl = Seconds(600)}, asio::use_awaitable);
     Watcher watcher(kv, {.range = KeyRange::One("never")});
-    co_await kv.Put("is_waiting", "", kOrThrow);
-    co_await watcher.Next(kOrThrow);
+    co_await kv.Put("is_waiting", "", asio::use_awaitable);
+    co_await watcher.Next(asio::use_awaitable);
   };
   std::optional<Status> end;
   jobs_.Work(kv, run, StoreIn(&end));

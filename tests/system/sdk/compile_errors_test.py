@@ -1,4 +1,4 @@
-"""Checks that wrong fields and unsafe temporaries do not compile, and that the first error says what to do.
+"""Checks that wrong fields, wrong calls and unsafe temporaries do not compile, and that the first error says what to do.
 
 Each case is compiled alone, against a precompiled header."""
 
@@ -16,6 +16,7 @@ HEADER = """#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/io_context_strand.hpp>
 #include <keel/asio.h>
 #include <keel/keel.h>
+#include <future>
 using namespace keel;
 using boost::asio::use_awaitable;
 struct Address { std::string city; };
@@ -32,6 +33,8 @@ extern const Task is_not_ambiguous;
 struct Unlisted { int number = 0; };
 extern const Table<Order> orders;
 extern const Queue<Address> parcels;
+struct OtherTask { std::suspend_always operator co_await(); };
+extern const Scheduler here;
 """
 WRONG_TYPE, OTHER_ROW, TWICE = "does not have the type of its field", "members? of the (same|table's own) row type", "store it in a variable"
 WRONG_FIELDS = {
@@ -68,6 +71,29 @@ WRONG_TYPES = {
     "struct Cart { Cart(); int a; }; KEEL_JSON(Cart, a)": "KEEL_JSON_UNCHECKED",
     'KEEL_ENUM(Undeclared, {kOnly, "a"}, {kOnly, "a"})': "repeats a name",
 }
+NO_RESULT, WRONG_CALLBACK = "must return nothing, a Status or a Result", "a callback that takes the Result"
+WRONG_CALLS = {
+    'kv.Put("k", "v", [](PutResult) {})': WRONG_CALLBACK,
+    "orders.Get(kv, 1, [](boost::system::error_code, Order) {})": WRONG_CALLBACK,
+    "extern boost::asio::any_io_executor io; kv.Get(text, bind_executor(io, [] {}))": WRONG_CALLBACK,
+    "Transact(kv, [](Transaction&) {}, [](std::exception_ptr, Status) {})": WRONG_CALLBACK,
+    "(void)Lock::Acquire(kv, text, boost::asio::deferred)": "wrap it in as_tuple",
+    "(void)Transact(kv, [](Transaction&) { return std::error_code(); })": NO_RESULT,
+    "(void)Transact(kv, [](Transaction&) { return false; })": NO_RESULT,
+    "(void)Transact(kv, [](Transaction&) { return std::future<void>(); })": NO_RESULT,
+    "co_await Transact(kv, [](Transaction&) -> boost::asio::awaitable<std::errc> { co_return std::errc(); }, use_awaitable)": NO_RESULT,
+    "(void)Transact(kv, [] {})": "must take .Transaction&",
+    "(void)Transact(kv, [](Transaction&) { return OtherTask(); })": "pass a completion token",
+    "co_await Transact(kv, [](Transaction&) { return OtherTask(); }, use_awaitable)": "keel::Scheduler for any other",
+    "(void)Transact(kv, [](Transaction&) -> boost::asio::awaitable<void> { co_return; }, here)": "Asio's for an asio::awaitable",
+    "(void)orders.Modify(kv, 1, [](Order&) { return std::error_code(); })": "Modify.. must return nothing or a Status",
+    "(void)orders.Modify(txn, 1, [](Order&) { return OtherTask(); }, here)": "Modify.. must return nothing or a Status",
+    "(void)parcels.Work(kv, [](const auto&, Transaction&) { return false; })": "Work.. must return nothing or a Status",
+    "co_await parcels.Work(kv, [](const auto&, Transaction&) { return 1; }, use_awaitable)": "Work.. must return nothing or a Status",
+    "(void)parcels.Work(kv, [](const auto&, Transaction&) { return OtherTask(); })": "pass a completion token",
+    "(void)parcels.Work(kv, [](const auto&, Transaction&) {}, here)": "takes no Scheduler",
+    "for (const auto& row : orders.Query(kv, {})->rows) (void)row": "write .value...member",
+}
 UNSAFE = {
     'PutRequest("stock", 0)': "deleted function",
     '(void)(ValueOf("stock") > 0)': "deleted function",
@@ -82,7 +108,7 @@ UNSAFE = {
 # Only g++ 12 miscompiles these.
 TEMPORARIES = (
     '(void)co_await orders.Insert(kv, {.user = "ann"}, use_awaitable)',
-    '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, kOrThrow)',
+    '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, use_awaitable)',
     '(void)co_await parcels.Enqueue(kv, {"Oslo"}, use_awaitable)',
     '(void)co_await orders.Update(kv, 1, Set(&Order::address, {"Oslo"}), use_awaitable)',
     '(void)co_await orders.UpdateAndGet(kv, 1, Set(&Order::address, {"Oslo"}).Add(&Order::cents, 1), use_awaitable)',
@@ -129,6 +155,19 @@ def test_a_temporary_value_of_set_compiles_unless_it_is_beside_a_token(errors_of
         auto named = Set(&Order::address, {"Oslo"});
         (void)co_await orders.Update(kv, 1, named, use_awaitable)""")
     assert not errors, output
+
+
+@pytest.mark.parametrize("statement", WRONG_CALLS)
+def test_a_wrong_call_is_one_short_error(errors_of, statement):
+    errors, output = errors_of(statement)
+    assert len(errors) == 1 and re.search(WRONG_CALLS[statement], errors[0]) and output.count("\n") < 25, output
+
+
+@pytest.mark.parametrize("statement", ['co_await kv.Put("k", "v")', "co_await orders.Delete(kv, 1)"])
+def test_a_forgotten_token_is_a_short_message(errors_of, statement):
+    """Asio adds an error of its own."""
+    errors, output = errors_of(statement)
+    assert "this call blocks" in errors[0] and output.count("\n") < 25, output
 
 
 @pytest.mark.parametrize("statement", UNSAFE)

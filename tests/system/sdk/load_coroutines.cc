@@ -20,6 +20,7 @@ namespace keel {
 
 namespace {
 
+using boost::asio::as_tuple;
 using boost::asio::use_awaitable;
 using Clock = std::chrono::steady_clock;
 
@@ -64,8 +65,8 @@ boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance,
   uint64_t acknowledged = 0;
   while (allowance->IsLeft()) {
     const Clock::time_point began = Clock::now();
-    const Result<PutResult> put =
-        co_await kv.Put(key, std::to_string(acknowledged + 1), {.previous = true}, use_awaitable);
+    const auto [put] = co_await kv.Put(key, std::to_string(acknowledged + 1), {.previous = true},
+                                       as_tuple(use_awaitable));
     if (!put.ok()) {
       tally->Fail(put.status());
       co_return;
@@ -79,7 +80,7 @@ boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance,
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - began);
     tally->longest_ms = std::max<uint64_t>(tally->longest_ms, static_cast<uint64_t>(took.count()));
     if (acknowledged % 4 != 0) continue;
-    const Result<Optional<KeyValue>> got = co_await kv.Get(key, use_awaitable);
+    const auto [got] = co_await kv.Get(key, as_tuple(use_awaitable));
     if (!got.ok()) {
       tally->Fail(got.status());
       co_return;

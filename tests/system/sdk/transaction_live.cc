@@ -255,8 +255,7 @@ TEST_F(Transactions, UpdatesKeepTheLease) {
 
 boost::asio::awaitable<Result<int64_t>> RaiseVersion(Transaction& txn) {
   auto found = co_await txn.Get<mvccpb::KeyValue>("message", boost::asio::use_awaitable);
-  if (!found.ok()) co_return found.status();
-  mvccpb::KeyValue message = found->value_or(mvccpb::KeyValue());
+  mvccpb::KeyValue message = found.value_or(mvccpb::KeyValue());
   message.set_version(message.version() + 1);
   txn.Put("message", message);
   co_return message.version();
@@ -265,9 +264,7 @@ boost::asio::awaitable<Result<int64_t>> RaiseVersion(Transaction& txn) {
 TEST_F(Transactions, CoroutinesLoseNoUpdateOfAProtobufMessage) {
   boost::asio::io_context context;
   int64_t sum = 0;
-  const auto add = [&](const std::exception_ptr&, const Result<int64_t>& version) {
-    sum += version.value_or(100);
-  };
+  const auto add = [&](const std::exception_ptr&, int64_t version) { sum += version; };
   for (int i = 0; i < 4; ++i)
     co_spawn(context, Transact(kv_, RaiseVersion, boost::asio::use_awaitable), add);
   context.run();

@@ -1,7 +1,12 @@
 // Lets every operation take an Asio completion token (keel/async.h).
 //
-//   Result<PutResult> put = co_await kv.Put("a", "1", use_awaitable);
-//   std::optional<Order> order = co_await orders.Get(kv, 7, keel::kOrThrow);
+//   std::optional<Order> order = co_await orders.Get(kv, 7, use_awaitable);  // throws keel::Error
+//   auto [put] = co_await kv.Put("a", "1", as_tuple(use_awaitable));  // a Result<PutResult>
+//
+// No compiler warns of a dropped result of co_await. So the tokens that can be awaited, such as
+// use_awaitable and deferred, complete with an exception and the plain value. A callback, a future
+// and as_tuple get the Result. A handler runs on its associated executor or, if it has none, on the
+// I/O thread, where it must not block. Its cancellation slot cancels the operation.
 //
 // Only this header includes Asio. It uses the program's own version, which may differ from the
 // private one inside libkeel. When an io_context is destroyed, its operations are cancelled.
@@ -11,6 +16,7 @@
 static_assert(BOOST_VERSION >= 108100, "<keel/asio.h> needs Boost 1.81 or later");
 
 #include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/dispatch.hpp>
@@ -26,6 +32,7 @@ static_assert(BOOST_VERSION >= 108100, "<keel/asio.h> needs Boost 1.81 or later"
 #include <vector>
 
 #include "base/mutex.h"
+#include "keel/coroutine.h"
 #include "keel/queue.h"
 
 // g++ 12 wrongly warns of each coroutine in a header that gets a type of an anonymous namespace.
@@ -34,13 +41,7 @@ static_assert(BOOST_VERSION >= 108100, "<keel/asio.h> needs Boost 1.81 or later"
 #pragma GCC diagnostic ignored "-Wsubobject-linkage"
 #endif
 
-namespace keel {
-
-// A completion token like use_awaitable, which passes the result through OrThrow().
-struct OrThrowToken {};
-inline constexpr OrThrowToken kOrThrow;
-
-namespace internal {
+namespace keel::internal {
 
 namespace asio = boost::asio;
 
@@ -88,6 +89,71 @@ asio::any_io_executor ExecutorOf(const Handler& handler) {
   }
 }
 
+template <class Handler>
+inline constexpr bool kHasExecutor =
+    !std::same_as<asio::associated_executor_t<Handler>, asio::system_executor> &&
+    asio::can_query_v<asio::associated_executor_t<Handler>, asio::execution::context_t>;
+
+template <class Returned>
+inline constexpr bool kIsAsioAwaitable = false;
+template <class T, class Executor>
+inline constexpr bool kIsAsioAwaitable<asio::awaitable<T, Executor>> = true;
+
+// Says whether a co_await of the object that a token returns would yield the bare Answer. The
+// second form matches deferred operations and promises.
+template <class Returned, class Answer>
+inline constexpr bool kYields =
+    IsAwaitable<Returned> && std::same_as<typename Awaited<Returned>::Type, Answer>;
+template <template <class...> class Pending, class Answer, class... Rest>
+inline constexpr bool kYields<Pending<void(Answer), Rest...>, Answer> = true;
+
+// The signature with which an operation completes if its token throws.
+template <class Answer>
+struct Throwing {
+  using Signature = void(std::exception_ptr);
+  static constexpr bool kHasDefault = true;
+};
+template <class T>
+struct Throwing<Result<T>> {
+  using Signature = void(std::exception_ptr, T);
+  static constexpr bool kHasDefault = std::is_default_constructible_v<T>;
+  // Stands beside the exception for a value without a default, such as a Lock. use_awaitable never
+  // converts it.
+  struct NoValue {
+    // NOLINTNEXTLINE(google-explicit-constructor): it takes the place of a T.
+    operator T() const { return Result<T>().value(); }
+  };
+  using Default = std::conditional_t<kHasDefault, T, NoValue>;
+};
+
+// Passes the end of an operation to the program's handler, in the form that its token wants.
+// `thrown` is the exception of the program's own function.
+template <class Handler, bool kThrows>
+struct AsioHandler {
+  template <class Answer>
+  void operator()(std::exception_ptr thrown, Answer answer) {
+    try {
+      if constexpr (!kThrows) {
+        std::move(handler)(thrown ? Answer(StatusOf(thrown)) : std::move(answer));
+      } else if constexpr (std::same_as<Answer, Status>) {
+        if (!thrown && !answer.ok()) thrown = std::make_exception_ptr(Error(answer));
+        std::move(handler)(std::move(thrown));
+      } else if (thrown || !answer.ok()) {
+        if (!thrown) thrown = std::make_exception_ptr(Error(answer.status()));
+        std::move(handler)(std::move(thrown), typename Throwing<Answer>::Default());
+      } else {
+        std::move(handler)(std::move(thrown), *std::move(answer));
+      }
+    } catch (...) {
+      if (kHasExecutor<Handler>) throw;
+      LogException(core, "a callback");
+    }
+  }
+
+  Handler handler;
+  const Dispatcher* core;
+};
+
 // Holds a handler, and keeps its executor running, until the operation or the context ends. Any
 // thread may call the methods.
 template <class Handler>
@@ -103,7 +169,8 @@ class AsioOperation final : public Cancellable {
   static void Begin(Handler handler, Start start, std::shared_ptr<Cancellable> source = nullptr) {
     auto slot = asio::get_associated_cancellation_slot(handler);
     asio::execution_context* const context =
-        kHasExecutor ? &asio::query(ExecutorOf(handler), asio::execution::context) : nullptr;
+        kHasExecutor<Handler> ? &asio::query(ExecutorOf(handler), asio::execution::context)
+                              : nullptr;
     const auto self = std::make_shared<AsioOperation>(std::move(handler));
     if (context != nullptr) asio::use_service<AsioOperations>(*context).Add(self);
     if (slot.is_connected()) {
@@ -124,11 +191,12 @@ class AsioOperation final : public Cancellable {
     auto call = [handler = std::move(*handler_), answer = std::move(answer)]() mutable {
       auto slot = asio::get_associated_cancellation_slot(handler);
       if (slot.is_connected()) slot.clear();
-      std::move(handler)(std::move(answer));
+      handler(nullptr, std::move(answer));
     };
     handler_.reset();
     operation_ = {};
-    if (kHasExecutor) return asio::post(std::exchange(executor_, nullptr), std::move(call));
+    if (kHasExecutor<Handler>)
+      return asio::post(std::exchange(executor_, nullptr), std::move(call));
     lock.Unlock();
     call();
   }
@@ -141,10 +209,6 @@ class AsioOperation final : public Cancellable {
   }
 
  private:
-  static constexpr bool kHasExecutor =
-      !std::same_as<asio::associated_executor_t<Handler>, asio::system_executor> &&
-      asio::can_query_v<asio::associated_executor_t<Handler>, asio::execution::context_t>;
-
   void Cancel() {
     const MutexLock lock(&mutex_);
     operation_.Cancel();
@@ -168,10 +232,24 @@ class AsioOperation final : public Cancellable {
 };
 
 // g++ 12 miscompiles too many temporaries in a co_await expression, so these coroutines have none.
-template <class Any>
-struct AsioCalls {
+template <class Decayed>
+struct TokenCalls {
+  template <class T>
+  using Coroutine = asio::awaitable<T>;
+  template <class Returned>
+  static constexpr bool kCanAwait = kIsAsioAwaitable<Returned>;
+  // Asio takes any unknown type for a callback, which is its own handler.
+  template <class Answer>
+  static constexpr bool kTakes = !requires {
+    requires std::same_as<
+        typename asio::async_result<Decayed, void(Answer)>::completion_handler_type, Decayed>;
+    requires !std::is_invocable_v<Decayed, Answer>;
+  };
+  static asio::use_awaitable_t<> ThrowingToken(const Decayed& /*token*/) { return {}; }
+
   template <class Answer, class Start, class Token>
-  static auto Initiate(Start start, Token&& token, std::shared_ptr<Cancellable> source) {
+  static auto Initiate(const Dispatcher* core, Start start, Token&& token,
+                       std::shared_ptr<Cancellable> source) {
     const auto begin = []<class Handler>(Handler handler, Start owned,
                                          std::shared_ptr<Cancellable> from) {
       const auto run = [&](const auto& self) {
@@ -179,40 +257,18 @@ struct AsioCalls {
       };
       AsioOperation<Handler>::Begin(std::move(handler), run, std::move(from));
     };
-    return asio::async_initiate<Token, void(Answer)>(begin, token, std::move(start),
-                                                     std::move(source));
+    return Launch<Answer>(core, begin, std::forward<Token>(token), std::move(start),
+                          std::move(source));
   }
 
-  template <class Function, class Token>
-  static auto Transact(const Kv& kv, Function function, Token&& token) {
-    using Answer = TransactResult<Function, Transaction&>;
-    auto run = [kv, owned = std::move(function)]() mutable -> asio::awaitable<Answer> {
-      Transaction txn(kv);
-      co_return co_await RepeatUntilCommitted<Answer>(&txn, &owned);
-    };
-    return Spawn<Answer>(std::move(run), std::forward<Token>(token));
-  }
-
-  // Returns a function for Transact() that passes the awaited result of `read(txn, token)` to
-  // `then(txn, result)`.
-  template <class Answer, class Read, class Then>
-  static auto ReadAndThen(Read read, Then then) {
-    return [read, owned = std::move(then)](Transaction& txn) mutable -> asio::awaitable<Answer> {
-      auto result = co_await read(txn, asio::use_awaitable);
-      co_return owned(txn, std::move(result));
-    };
-  }
-
-  // Runs a coroutine on the handler's executor. As with co_spawn, the handler first gets the
-  // exception that the program's own function may have thrown.
-  template <class Answer, class Coroutine, class Token>
-  static auto Spawn(Coroutine coroutine, Token&& token) {
-    const auto begin = [](auto handler, Coroutine owned) {
+  // Runs a coroutine on the handler's executor. It may end after the client.
+  template <class Answer, class Token>
+  static auto Spawn(Coroutine<Answer> coroutine, Token&& token) {
+    const auto begin = [](auto handler, Coroutine<Answer> owned) {
       const asio::any_io_executor executor = ExecutorOf(handler);
-      asio::co_spawn(executor, RunToItsEnd<Answer>(std::move(owned)), std::move(handler));
+      asio::co_spawn(executor, RunToItsEnd(std::move(owned)), std::move(handler));
     };
-    return asio::async_initiate<Token, void(std::exception_ptr, Answer)>(begin, token,
-                                                                         std::move(coroutine));
+    return Launch<Answer>(nullptr, begin, std::forward<Token>(token), std::move(coroutine));
   }
 
   template <class T, class Function, class Token>
@@ -231,83 +287,88 @@ struct AsioCalls {
         return StartWork(work, spawn, [self](Status end) { self->Complete(std::move(end)); });
       });
     };
-    return asio::async_initiate<Token, void(Status)>(
-        begin, token, std::move(request), std::make_shared<Function>(std::move(function)));
+    const Dispatcher* const core = request.kv.view().core;
+    return Launch<Status>(core, begin, std::forward<Token>(token), std::move(request),
+                          std::make_shared<Function>(std::move(function)));
   }
 
  private:
-  // After a cancellation, co_spawn of Boost 1.81 would replace the result by an exception.
-  template <class Answer, class Coroutine>
-  static asio::awaitable<Answer> RunToItsEnd(Coroutine coroutine) {
-    Answer result = co_await coroutine();
+  // Chooses the signature for the token. `begin` takes an AsioHandler and the arguments.
+  template <class Answer, class Begin, class Token, class... Arguments>
+  static auto Launch(const Dispatcher* core, Begin begin, Token&& token, Arguments... arguments) {
+    using Returned = decltype(asio::async_initiate<Token, void(Answer)>(kDoNothing, token));
+    constexpr bool kThrows = kYields<Returned, Answer>;
+    static_assert(!kThrows || kIsAsioAwaitable<Returned> || Throwing<Answer>::kHasDefault,
+                  "this token needs a value with a default constructor: wrap it in as_tuple()");
+    using Signature =
+        std::conditional_t<kThrows, typename Throwing<Answer>::Signature, void(Answer)>;
+    const auto adapt = [core, begin]<class Handler>(Handler handler, Arguments... owned) -> void {
+      begin(AsioHandler<Handler, kThrows>{std::move(handler), core}, std::move(owned)...);
+    };
+    return asio::async_initiate<Token, Signature>(adapt, token, std::move(arguments)...);
+  }
+
+  // After a cancellation, Asio throws at each co_await, and co_spawn of Boost 1.81 would replace
+  // the result by that exception.
+  template <class Answer>
+  static Coroutine<Answer> RunToItsEnd(Coroutine<Answer> coroutine) {
+    const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;
+    Answer result;
+    std::exception_ptr thrown;
+    try {
+      result = co_await std::move(coroutine);
+    } catch (const boost::system::system_error&) {
+      if (state.cancelled() == asio::cancellation_type::none) throw;
+      result = Cancelled("the operation was cancelled");
+    } catch (...) {
+      thrown = std::current_exception();
+    }
     co_await asio::this_coro::throw_if_cancelled(false);
+    if (thrown) std::rethrow_exception(thrown);
     co_return std::move(result);
   }
 
   template <class T, class Function>
-  static asio::awaitable<Status> RunTask(std::shared_ptr<TaskRun> run,
-                                         std::shared_ptr<Function> function) {
+  static Coroutine<Status> RunTask(std::shared_ptr<TaskRun> run,
+                                   std::shared_ptr<Function> function) {
     const Result<ClaimedTask<T>> task = DecodeTask<T>(run->task);
     if (!task.ok()) co_return task.status();
     auto bound = [&](Transaction& txn) { return (*function)(*task, txn); };
-    co_return co_await RepeatUntilCommitted<Status>(&run->txn, &bound);
-  }
-
-  template <class Answer, class Function>
-  static asio::awaitable<Answer> RunAndCommit(Transaction* txn, Function* function) {
-    using Returned = std::invoke_result_t<Function&, Transaction&>;
-    Answer result;
-    if constexpr (!IsAwaitable<Returned>) {
-      result = CallForResult<Answer>(*function, *txn);
-    } else if constexpr (std::is_void_v<typename Returned::value_type>) {
-      co_await (*function)(*txn);
-    } else {
-      result = co_await (*function)(*txn);
-    }
-    if (!result.ok()) co_return std::move(result);
-    Status committed = co_await txn->Commit(asio::use_awaitable);
-    if (!committed.ok()) result = std::move(committed);
-    co_return std::move(result);
-  }
-
-  template <class Answer, class Function>
-  static asio::awaitable<Answer> RepeatUntilCommitted(Transaction* txn, Function* function) {
-    const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;
-    const auto is_cancelled = [&] { return state.cancelled() != asio::cancellation_type::none; };
-    Status restarted;
-    while (restarted.ok()) {
-      try {
-        Answer result = co_await RunAndCommit<Answer>(txn, function);
-        if (!txn->has_conflict()) co_return std::move(result);
-      } catch (...) {
-        // Asio throws after a cancellation, and the function may throw the error of a conflict.
-        if (!is_cancelled() && !txn->has_conflict()) throw;
-      }
-      if (is_cancelled()) co_return Cancelled("the operation was cancelled");
-      restarted = co_await txn->Restart(asio::use_awaitable);
-    }
-    co_return std::move(restarted);
+    co_return co_await Coroutines<TokenCalls>::template RepeatUntilCommitted<Status>(
+        &run->txn, &bound, asio::use_awaitable);
   }
 };
 
-}  // namespace internal
-}  // namespace keel
+template <class T>
+inline constexpr bool kIsAnswer = std::same_as<T, Status>;
+template <class T>
+inline constexpr bool kIsAnswer<Result<T>> = true;
+
+}  // namespace keel::internal
 
 // @cond
-template <class... Results>
-struct boost::asio::async_result<keel::OrThrowToken, void(Results...)> {
-  using Answer =
-      typename async_result<use_awaitable_t<>, void(Results...)>::return_type::value_type;
-  using return_type = awaitable<decltype(keel::OrThrow(std::declval<Answer>()))>;
-
-  template <class Initiation, class... Arguments>
-  static return_type initiate(Initiation initiation, keel::OrThrowToken /*token*/,
-                              Arguments... arguments) {
-    use_awaitable_t<> token;
-    Answer answer = co_await async_initiate<use_awaitable_t<>, void(Results...)>(
-        std::move(initiation), token, std::move(arguments)...);
-    co_return keel::OrThrow(std::move(answer));
+// An AsioHandler has the executor, the allocator and the cancellation slot of its handler.
+template <template <class, class> class Associator, class Handler, bool kThrows, class Default>
+struct boost::asio::associator<Associator, keel::internal::AsioHandler<Handler, kThrows>, Default>
+    : Associator<Handler, Default> {
+  static typename Associator<Handler, Default>::type get(
+      const keel::internal::AsioHandler<Handler, kThrows>& outer,
+      const auto&... fallback) noexcept {
+    return Associator<Handler, Default>::get(outer.handler, fallback...);
   }
+};
+
+// These two take over a co_await of a blocking call, for which Asio would list all that it can
+// await.
+template <class Answer>
+  requires keel::internal::kIsAnswer<Answer>
+struct boost::asio::is_async_operation<Answer> : std::true_type {};
+template <class Answer>
+  requires keel::internal::kIsAnswer<Answer>
+struct boost::asio::completion_signature_of<Answer> {
+  static_assert(
+      sizeof(Answer) == 0,
+      "this call blocks: to await it, pass a completion token such as use_awaitable last");
 };
 // @endcond
 

@@ -1,11 +1,11 @@
-// Every operation either waits for its result, or takes an Asio completion token.
+// Every operation either waits for its result, or takes a completion token as its last argument.
 //
 // `kv.Put("a", "1")` waits and returns the result; on the client's I/O thread it fails with
-// FAILED_PRECONDITION. With keel/asio.h, the last argument may be a token: a callback,
-// boost::asio::use_awaitable, use_future, deferred, or keel::kOrThrow. The handler gets the same
-// result. It runs on its associated executor or, if it has none, on the I/O thread, where it must
-// not block. Its cancellation slot ends the operation with CANCELLED, but a write that was already
-// sent may still take effect. An operation copies its arguments, except for a Transaction.
+// FAILED_PRECONDITION. keel/asio.h adds callbacks and Asio's other tokens, and keel/coroutine.h a
+// token for any other coroutine. An awaited operation yields the plain value or throws an Error,
+// unless its token asks for the Result. A cancellation ends the operation with CANCELLED, but a
+// write that was already sent may still take effect. An operation copies its arguments, except for
+// a Transaction.
 //
 // In an expression with co_await, g++ 12 destroys the members of a braced struct and the captures
 // of a lambda twice. So each argument of an operation either has a constructor, or has nothing to
@@ -14,6 +14,7 @@
 
 #include <concepts>
 #include <cstdint>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <type_traits>
@@ -65,19 +66,62 @@ concept IsBlocking = std::same_as<std::remove_cvref_t<Token>, Blocking>;
 template <class Token, class Argument>
 concept TokenInsteadOf = !std::convertible_to<Token, Argument>;
 
-// keel/asio.h defines this. Its parameter only delays the lookup until an operation is used.
-template <class Any>
-struct AsioCalls;
-template <class Any>
-concept HasAsio = requires { sizeof(AsioCalls<Any>); };
-
+// Starts operations with one type of token. keel/asio.h and keel/coroutine.h define it.
 template <class Token>
-struct AsioFor {
-  static_assert(HasAsio<Token>,
-                "the last argument is taken as a completion token: for that, include "
-                "<keel/asio.h>");
-  using Calls = AsioCalls<Token>;
+struct TokenCalls;
+template <class Token>
+using CallsOf = TokenCalls<std::decay_t<Token>>;
+template <class Token>
+concept IsKnownToken = requires { sizeof(CallsOf<Token>); };
+template <class Token, class Answer>
+concept TokenFor = IsKnownToken<Token> && CallsOf<Token>::template kTakes<Answer>;
+
+// Explains why a token does not fit. The caller then compiles nothing else, so that this is the
+// only error.
+template <class Answer, class Token>
+void RefuseToken() {
+  static_assert(
+      IsKnownToken<Token>,
+      "the last argument is taken as a completion token: for that, include <keel/asio.h>");
+  static_assert(!IsKnownToken<Token>,
+                "the last argument must be a completion token, or a callback that takes the "
+                "Result or Status which the call returns without it");
+}
+
+// keel/coroutine.h defines this. Its parameter only delays the lookup until an operation is used.
+template <class Any>
+struct Coroutines;
+template <class Any>
+concept CanAwait = requires { sizeof(Coroutines<Any>); };
+
+// Returns the object whose await_resume() a co_await calls, if there is one.
+template <class T>
+decltype(auto) AwaiterOf(T&& task) {
+  if constexpr (requires { std::forward<T>(task).operator co_await(); }) {
+    return std::forward<T>(task).operator co_await();
+  } else if constexpr (requires { operator co_await(std::forward<T>(task)); }) {
+    return operator co_await(std::forward<T>(task));
+  } else {
+    return std::forward<T>(task);
+  }
+}
+template <class T>
+concept IsAwaitable = requires(T task) { AwaiterOf(std::move(task)).await_resume(); };
+// The type that a co_await of T yields, or T itself if it cannot be awaited.
+template <class T>
+struct Awaited {
+  using Type = T;
 };
+template <IsAwaitable T>
+struct Awaited<T> {
+  using Type = std::remove_cvref_t<decltype(AwaiterOf(std::declval<T>()).await_resume())>;
+};
+
+// Returns the status of an Error, and UNKNOWN with the text of any other exception.
+[[nodiscard]] Status StatusOf(const std::exception_ptr& thrown);
+// Logs the exception that is being handled, which a function of the program has thrown where no
+// caller could get it. `core` may be null.
+void LogException(const Dispatcher* core, const char* function);
 
 #if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 13
 inline constexpr bool kDestroysTemporariesTwice = true;
@@ -89,7 +133,7 @@ inline constexpr bool kDestroysTemporariesTwice = false;
 // source file that can await an operation.
 template <class Argument, class Token = void>
 constexpr void CheckTemporary() {
-  if constexpr (kDestroysTemporariesTwice && !IsBlocking<Token> && HasAsio<Argument>) {
+  if constexpr (kDestroysTemporariesTwice && !IsBlocking<Token> && CanAwait<Argument>) {
     static_assert(std::is_trivially_destructible_v<Argument>,
                   "g++ 12 would destroy this temporary row, request or lambda twice in a co_await "
                   "expression: store it in a variable, and pass that without std::move");
@@ -116,15 +160,21 @@ Answer Await(const Dispatcher& core, Start&& start) {
   return std::move(*answer);
 }
 
-// Starts an operation with a token of Asio. `start` takes a Done<Answer> and returns an Operation.
-// The token may delay its call, so it must own all that it uses.
+// Starts an operation with a token. `start` takes a Done<Answer> and returns an Operation. The
+// token may delay its call, so it must own all that it uses. `core` is null for an object that has
+// been moved from.
 //
 // An operation that takes the next item of a stream names that stream as its `source`. A
 // cancellation then goes to the source, also while the item is on its way to the handler.
 template <class Answer, class Start, class Token>
-auto Initiate(Start start, Token&& token, std::shared_ptr<Cancellable> source = nullptr) {
-  return AsioFor<Token>::Calls::template Initiate<Answer>(
-      std::move(start), std::forward<Token>(token), std::move(source));
+auto Initiate(const Dispatcher* core, Start start, Token&& token,
+              std::shared_ptr<Cancellable> source = nullptr) {
+  if constexpr (TokenFor<Token, Answer>) {
+    return CallsOf<Token>::template Initiate<Answer>(core, std::move(start),
+                                                     std::forward<Token>(token), std::move(source));
+  } else {
+    RefuseToken<Answer, Token>();
+  }
 }
 
 // Does either of the two, as the token says.
@@ -133,7 +183,7 @@ auto Run(const Dispatcher& core, Start start, Token&& token) {
   if constexpr (IsBlocking<Token>) {
     return Await<Answer>(core, start);
   } else {
-    return Initiate<Answer>(std::move(start), std::forward<Token>(token));
+    return Initiate<Answer>(&core, std::move(start), std::forward<Token>(token));
   }
 }
 

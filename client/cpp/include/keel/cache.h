@@ -42,7 +42,7 @@ class Cache {
         done(DecodeFound<T>(key, stored));
       });
     };
-    return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
+    return internal::Initiate<Answer>(core(), std::move(start), std::forward<Token>(token));
   }
 
   // The numbers of reads that were answered from memory, and by the cluster.
@@ -60,6 +60,7 @@ class Cache {
     KEEL_ASSIGN_OR_RETURN(T value, internal::DecodeValue<T>(key, **stored));
     return Optional<T>(std::in_place, std::move(value));
   }
+  [[nodiscard]] const Dispatcher* core() const;
   [[nodiscard]] Stored GetStored(const std::string& key) const;
   static Operation StartGet(const std::shared_ptr<State>& state, const std::string& key,
                             Done<Stored> done);

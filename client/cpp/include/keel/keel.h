@@ -1,5 +1,6 @@
 // Includes all that most programs need of libkeel; docs/reference/sdk.md explains it. Three headers
 // need other libraries, and are left out: keel/asio.h, keel/json.h and keel/testing.h.
+// Coroutines need keel/asio.h or keel/coroutine.h.
 #pragma once
 
 #include "keel/cache.h"        // IWYU pragma: export

@@ -3,7 +3,7 @@
 //   Result<PutResult> put = client.Put("login/f3a9", "ann", {.ttl = 30min});
 //   Result<Optional<int>> stock = client.Get<int>("stock");
 //   const Kv shop = client.WithPrefix("shop/").WithTimeout(2s);
-//   Result<AddResult> left = co_await shop.Add("stock", -1, {.min = 0}, use_awaitable);
+//   AddResult left = co_await shop.Add("stock", -1, {.min = 0}, use_awaitable);
 //
 // A Kv is a small value that refers to a Client, and applies the same options to all its calls. Any
 // thread may use it. Each operation waits, or takes a completion token last (keel/async.h).

@@ -129,10 +129,11 @@ class [[nodiscard]] Lease {
   Status Revoke();
   template <class Token>
   auto Revoke(Token&& token) {
+    const Dispatcher* const client = core();
     auto start = [lease = std::move(*this)](Done<Status> done) mutable {
       return lease.StartRevoke(std::nullopt, std::move(done));
     };
-    return internal::Initiate<Status>(std::move(start), std::forward<Token>(token));
+    return internal::Initiate<Status>(client, std::move(start), std::forward<Token>(token));
   }
 
   static Operation StartGrant(const Kv& kv, LeaseOptions options, Done<Result<Lease>> done);
@@ -146,6 +147,7 @@ class [[nodiscard]] Lease {
   // `cluster_id`: the cluster that has granted it; 0: unknown.
   Lease(const Kv& kv, LeaseId id, LeaseOptions options, uint64_t renewed_us, uint64_t cluster_id);
   Status End(std::optional<Milliseconds> timeout);
+  [[nodiscard]] const Dispatcher* core() const;
 
   std::shared_ptr<State> state_;
 };

@@ -69,10 +69,11 @@ class [[nodiscard]] Lock {
   Status Unlock();
   template <class Token>
   auto Unlock(Token&& token) {
+    const Dispatcher* const client = core();
     auto start = [holder = std::move(holder_)](Done<Status> done) {
       return StartUnlock(holder.get(), std::move(done));
     };
-    return internal::Initiate<Status>(std::move(start), std::forward<Token>(token));
+    return internal::Initiate<Status>(client, std::move(start), std::forward<Token>(token));
   }
 
  private:
@@ -80,6 +81,7 @@ class [[nodiscard]] Lock {
   class Holder;
 
   Lock() = default;
+  [[nodiscard]] const Dispatcher* core() const;
   static Operation StartAcquire(const Kv& kv, const std::string& name, std::string value,
                                 AcquireOptions options, Done<Result<Lock>> done);
   static Operation StartUnlock(Holder* holder, Done<Status> done);

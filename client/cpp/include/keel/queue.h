@@ -143,21 +143,27 @@ class Queue {
   // threads until the returned QueueWorker is stopped or destroyed.
   template <class Function>
   [[nodiscard]] QueueWorker Work(const Kv& kv, Function function, WorkOptions options = {}) const {
-    auto run = [function = std::move(function)](internal::TaskRun& claimed) -> Status {
+    auto checked = CheckWork<const Function, Blocking>(std::move(function));
+    auto run = [function = std::move(checked)](internal::TaskRun& claimed) -> Status {
       KEEL_ASSIGN_OR_RETURN(const ClaimedTask<T> task, internal::DecodeTask<T>(claimed.task));
       const auto bound = [&](Transaction& txn) { return function(task, txn); };
       return internal::RepeatUntilCommitted<Status>(claimed.txn, bound);
     };
     return QueueWorker({kv, name(), options}, std::move(run));
   }
-  // With a token, the function runs on the handler's executor, and may be a coroutine. The
+  // With a token of Asio, the function runs on the handler's executor, and may be a coroutine. The
   // operation goes on until it is cancelled, and then ends with CANCELLED once the claimed tasks
   // have run.
   template <class Function, class Token>
   auto Work(const Kv& kv, Function&& function, WorkOptions options, Token&& token) const {
     internal::CheckTemporary<Function, Token>();
-    return internal::AsioFor<Token>::Calls::template Work<T>(
-        {kv, name(), options}, std::forward<Function>(function), std::forward<Token>(token));
+    if constexpr (internal::TokenFor<Token, Status>) {
+      return internal::CallsOf<Token>::template Work<T>(
+          {kv, name(), options}, CheckWork<Function, Token>(std::forward<Function>(function)),
+          std::forward<Token>(token));
+    } else {
+      internal::RefuseToken<Status, Token>();
+    }
   }
   template <class Function, internal::TokenInsteadOf<WorkOptions> Token>
   auto Work(const Kv& kv, Function&& function, Token&& token) const {
@@ -169,6 +175,19 @@ class Queue {
  private:
   using Action = SettleRequest::Action;
   using Claimed = Result<Optional<ClaimedTask<T>>>;
+
+  // Returns the function, unless it does not compile as a worker's.
+  template <class Called, class Token, class Function>
+  static auto CheckWork(Function function) {
+    using Traits = internal::FunctionTraits<Called, Token, const ClaimedTask<T>, Transaction>;
+    if constexpr (Traits::kFits && std::same_as<typename Traits::Answer, Status>) {
+      return function;
+    } else {
+      Traits::Check();
+      static_assert(!Traits::kFits, "the function of Work() must return nothing or a Status");
+      return internal::kDoNothing;
+    }
+  }
 
   void Settle(Transaction& txn, SettleRequest request) const {
     calls_.Settle(txn, std::move(request));

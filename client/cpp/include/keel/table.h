@@ -234,18 +234,19 @@ class Table {
   template <class Change, class Token = Blocking>
   auto Modify(const Kv& kv, const RowId& id, Change&& change, Token&& token = {}) const {
     internal::CheckTemporary<Change, Token>();
-    auto modify = PlanModify<Token>(id, std::forward<Change>(change));
+    auto modify = PlanModify(id, std::forward<Change>(change), token);
     return Transact(kv, modify, std::forward<Token>(token));
   }
   template <class Change, class Token = Blocking>
   auto Modify(Transaction& txn, const RowId& id, Change&& change, Token&& token = {}) const {
     internal::CheckTemporary<Change, Token>();
-    auto modify = PlanModify<Token>(id, std::forward<Change>(change));
+    auto modify = PlanModify(id, std::forward<Change>(change), token);
     if constexpr (internal::IsBlocking<Token>) {
       return modify(txn);
+    } else if constexpr (internal::TokenFor<Token, Result<T>>) {
+      return internal::CallsOf<Token>::Spawn(modify(txn), std::forward<Token>(token));
     } else {
-      return internal::AsioFor<Token>::Calls::template Spawn<Result<T>>(
-          [&txn, modify]() mutable { return modify(txn); }, std::forward<Token>(token));
+      internal::RefuseToken<Result<T>, Token>();
     }
   }
 
@@ -264,26 +265,31 @@ class Table {
 
  private:
   // Returns a function of a Transaction, which is a coroutine unless the token is Blocking.
-  template <class Token, class Change>
-  auto PlanModify(const RowId& id, Change change) const {
-    static_assert(!std::is_invocable_v<Change&, T>,
+  template <class Change, class Token>
+  auto PlanModify(const RowId& id, Change change, const Token& token) const {
+    static_assert(std::is_invocable_v<Change&, T&> && !std::is_invocable_v<Change&, T>,
                   "the function must take the row as `T&` or `auto&`, or it changes only a copy");
+    using Traits = internal::FunctionTraits<Change, Blocking, T>;
+    constexpr bool kFits = Traits::kFits && std::same_as<typename Traits::Answer, Status>;
+    static_assert(kFits || !Traits::kIsCallable,
+                  "the function of Modify() must return nothing or a Status");
     auto write = [calls = calls_, id, shared = std::make_shared<Change>(std::move(change))](
                      Transaction& txn, Result<Optional<T>> read) -> Result<T> {
       KEEL_ASSIGN_OR_RETURN(std::optional<T> row, std::move(read));
       if (!row.has_value()) return calls.NameRowIn(NotFound("the row does not exist"), id);
       internal::EncodedRow before = internal::EncodeRow(*row);
-      KEEL_RETURN_IF_ERROR(internal::CallForResult<Status>(*shared, *row));
+      if constexpr (kFits) KEEL_RETURN_IF_ERROR(internal::CallForResult<Status>(*shared, *row));
       KEEL_RETURN_IF_ERROR(calls.Replace(txn, id, std::move(before), internal::EncodeRow(*row)));
       return std::move(*row);
     };
-    if constexpr (internal::IsBlocking<Token>) {
+    if constexpr (internal::IsBlocking<Token> || !internal::IsKnownToken<Token>) {
       return [this, id, write](Transaction& txn) { return write(txn, Get(txn, id)); };
     } else {
-      const auto read = [table = *this, id](Transaction& txn, const auto& token) {
-        return table.Get(txn, id, token);
+      using Calls = internal::CallsOf<Token>;
+      return [table = *this, id, write, inner = Calls::ThrowingToken(token)](Transaction& txn) {
+        return internal::Coroutines<Calls>::template ReadAndThen<Result<T>>(&txn, table, id, write,
+                                                                            inner);
       };
-      return internal::AsioFor<Token>::Calls::template ReadAndThen<Result<T>>(read, write);
     }
   }
 

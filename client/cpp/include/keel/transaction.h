@@ -272,7 +272,7 @@ class Transaction {
                            done(rows.ok() ? decode(*rows) : Answer(rows.status()));
                          });
       };
-      return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
+      return internal::Initiate<Answer>(&core(), std::move(start), std::forward<Token>(token));
     }
   }
   // Commits, and returns the Status or the Result of `value()`.
@@ -290,7 +290,7 @@ class Transaction {
                              done(status.ok() ? value() : Answer(std::move(status)));
                            });
       };
-      return internal::Initiate<Answer>(std::move(start), std::forward<Token>(token));
+      return internal::Initiate<Answer>(&core(), std::move(start), std::forward<Token>(token));
     }
   }
   [[nodiscard]] const Dispatcher& core() const;
@@ -328,43 +328,57 @@ class KvOrTransaction {
 
 namespace internal {
 
-template <class T>
-concept IsAwaitable = requires {
-  typename T::executor_type;
-  typename T::value_type;
-};
-
+// Maps the result of a program's function to that of Transact(). Any other type could be another
+// library's error, which must not pass for a success, so its Type is void.
 template <class Returned>
 struct TransactResultOf {
-  using Type = Result<Returned>;
+  using Type =
+      std::conditional_t<std::same_as<Returned, Reference> || std::same_as<Returned, Number>,
+                         Result<Returned>, void>;
 };
 template <class T>
 struct TransactResultOf<Result<T>> {
   using Type = Result<T>;
 };
-template <>
-struct TransactResultOf<Status> {
+template <class Returned>
+  requires std::is_void_v<Returned> || std::same_as<Returned, Status>
+struct TransactResultOf<Returned> {
   using Type = Status;
 };
-template <>
-struct TransactResultOf<void> {
-  using Type = Status;
+
+template <class Token, class Returned>
+concept TokenCanAwait =
+    !IsBlocking<Token> && (!IsKnownToken<Token> || CallsOf<Token>::template kCanAwait<Returned>);
+
+// Describes a function of the program, and refuses one that cannot run with the token. Unless
+// kFits is true, the caller must not compile a call, so that there is only one error.
+template <class Function, class Token, class... Arguments>
+struct FunctionTraits {
+  static constexpr bool kIsCallable = std::is_invocable_v<Function&, Arguments&...>;
+  using Returned = std::remove_cvref_t<typename std::conditional_t<
+      kIsCallable, std::invoke_result<Function&, Arguments&...>, std::type_identity<void>>::type>;
+  using Answer = typename TransactResultOf<typename Awaited<Returned>::Type>::Type;
+  static constexpr bool kFits =
+      kIsCallable && (!IsAwaitable<Returned> || TokenCanAwait<Token, Returned>);
+
+  static void Check() {
+    static_assert(kIsCallable,
+                  "the function must take (Transaction&), or in Work() "
+                  "(const ClaimedTask<T>&, Transaction&)");
+    static_assert(kFits || !kIsCallable,
+                  "this function is a coroutine: pass a completion token last, which is one of "
+                  "Asio's for an asio::awaitable, and a keel::Scheduler for any other");
+  }
 };
-template <IsAwaitable Coroutine>
-struct TransactResultOf<Coroutine> : TransactResultOf<typename Coroutine::value_type> {};
-template <class Function, class... Arguments>
-using TransactResult =
-    typename TransactResultOf<std::invoke_result_t<Function&, Arguments...>>::Type;
+
+// Takes the place of a function that was refused.
+inline constexpr auto kDoNothing = [](const auto&... /*arguments*/) {};
 
 // Calls a function of the program that may also return nothing.
 template <class Answer, class Function, class... Arguments>
 Answer CallForResult(Function& function, Arguments&... arguments) {
-  using Returned = std::invoke_result_t<Function&, Arguments&...>;
-  static_assert(
-      !IsAwaitable<Returned>,
-      "this function is a coroutine: pass a completion token, such as use_awaitable, last");
-  if constexpr (std::is_void_v<Returned> || IsAwaitable<Returned>) {
-    (void)function(arguments...);
+  if constexpr (std::is_void_v<std::invoke_result_t<Function&, Arguments&...>>) {
+    function(arguments...);
     return Answer();
   } else {
     return function(arguments...);
@@ -394,22 +408,34 @@ Answer RepeatUntilCommitted(Transaction& txn, Function& function) {
 // should change nothing outside the transaction. It is never repeated after a commit that may have
 // succeeded: IsOutcomeUnknown() is true for that error.
 //
-// If the function returns nothing or a Status, Transact() returns a Status. If it returns a T or a
-// Result<T>, Transact() returns a Result<T>.
+// If the function returns nothing or a Status, Transact() returns a Status. If it returns a
+// Result<T>, or the Reference or Number of a write, Transact() returns a Result of that. Any other
+// type does not compile.
 //
-// With a token, the function runs on the handler's executor. If it reads, it should be a coroutine
-// that returns an awaitable of one of these types, and passes a token to each read. As with
-// co_spawn, a callback gets two arguments: the function's exception, and the result.
+// With a token, the function runs on the handler's executor or through the Scheduler. If it reads,
+// it should be a coroutine that yields one of these types, and passes a token to each read. A token
+// that gets a Result gets the function's exception as a failed one.
 template <class Function, class Token = Blocking>
 auto Transact(const Kv& kv, Function&& function, Token&& token = {}) {
-  internal::CheckTemporary<Function, Token>();
-  if constexpr (internal::IsBlocking<Token>) {
+  using Traits = internal::FunctionTraits<Function, Token, Transaction>;
+  using Answer = typename Traits::Answer;
+  if constexpr (!Traits::kFits || std::is_void_v<Answer>) {
+    Traits::Check();
+    static_assert(!Traits::kFits,
+                  "the function must return nothing, a Status or a Result: declare a value as "
+                  "`-> keel::Result<T>`, and turn another library's error into a Status");
+    return Transact(kv, internal::kDoNothing, std::forward<Token>(token));
+  } else if constexpr (internal::IsBlocking<Token>) {
     Transaction txn(kv);
-    return internal::RepeatUntilCommitted<internal::TransactResult<Function, Transaction&>>(
-        txn, function);
+    return internal::RepeatUntilCommitted<Answer>(txn, function);
+  } else if constexpr (internal::TokenFor<Token, Answer>) {
+    internal::CheckTemporary<Function, Token>();
+    using Calls = internal::CallsOf<Token>;
+    return Calls::Spawn(internal::Coroutines<Calls>::template Transact<Answer>(
+                            kv, std::forward<Function>(function), Calls::ThrowingToken(token)),
+                        std::forward<Token>(token));
   } else {
-    return internal::AsioFor<Token>::Calls::Transact(kv, std::forward<Function>(function),
-                                                     std::forward<Token>(token));
+    internal::RefuseToken<Answer, Token>();
   }
 }
 

@@ -76,7 +76,7 @@ class Watcher {
   using OnBatch = std::function<void(Result<WatchBatch>)>;
 
   // Starts the watch at once. `on_batch`, if given, is called with every batch and with the failure
-  // that ends the watch.
+  // that ends the watch. If it throws, the watch ends with that error.
   Watcher(const Kv& kv, WatchRequest request, OnBatch on_batch = {});
   Watcher(const Watcher&) = delete;
   Watcher& operator=(const Watcher&) = delete;
@@ -91,6 +91,7 @@ class Watcher {
   template <class Token>
   auto Next(Token&& token) & {
     return internal::Initiate<Result<WatchBatch>>(
+        core(),
         [state = state_](Done<Result<WatchBatch>> done) {
           return StartNext(state, std::move(done));
         },
@@ -102,6 +103,7 @@ class Watcher {
   template <class Token>
   auto NextFor(Milliseconds timeout, Token&& token) & {
     return internal::Initiate<MaybeBatch>(
+        core(),
         [state = state_, timeout](Done<MaybeBatch> done) {
           return StartNextFor(state, timeout, std::move(done));
         },
@@ -114,6 +116,7 @@ class Watcher {
   template <class Token>
   auto WaitUntilCreated(Milliseconds timeout, Token&& token) & {
     return internal::Initiate<Status>(
+        core(),
         [state = state_, timeout](Done<Status> done) {
           return StartWait(state, timeout, std::move(done));
         },
@@ -135,7 +138,7 @@ class Watcher {
   // How often the watcher has continued on a new stream.
   [[nodiscard]] uint64_t reconnects() const;
 
-  // The iteration ends when the watch ends; status() then says why.
+  // The iteration ends after Cancel(). If the watch ends for any other reason, it throws an Error.
   class Iterator {
    public:
     using iterator_concept = std::input_iterator_tag;
@@ -163,6 +166,7 @@ class Watcher {
 
  private:
   struct State;
+  [[nodiscard]] const Dispatcher* core() const;
   [[nodiscard]] std::shared_ptr<Cancellable> source() const;
   static Operation StartNext(const std::shared_ptr<State>& state, Done<Result<WatchBatch>> done);
   static Operation StartNextFor(const std::shared_ptr<State>& state, Milliseconds timeout,

@@ -58,7 +58,7 @@ Json PlaceOrder(const Kv& kv, const Table<Order>& orders, const Json& request) {
   const Queue<Shipment> queue(request.at("queue").get<std::string>());
   const auto order = request.get<Order>();
   const std::optional<size_t> most = FindField<size_t>(request, "most");
-  const auto place = [&](Transaction& txn) -> std::optional<Reference> {
+  const auto place = [&](Transaction& txn) -> Result<std::optional<Reference>> {
     if (most && Unwrap(orders.Query(txn, Where(&Order::user, order.user))).rows.size() >= *most) {
       return std::nullopt;
     }
@@ -194,7 +194,7 @@ class ProgramRun {
   std::vector<Reference> inserts_;
 };
 
-Json RunProgram(Transaction& txn, const Json& program) {
+Result<Json> RunProgram(Transaction& txn, const Json& program) {
   ProgramRun run(&txn);
   Json results = Json::array();
   for (const Json& step : program) results.push_back(run.RunStep(step));
@@ -203,7 +203,7 @@ Json RunProgram(Transaction& txn, const Json& program) {
 
 Json Sell(const Kv& kv, const Json& request) {
   const Table<Stock> stock(request.at("table").get<std::string>());
-  const auto sell = [&](Transaction& txn) {
+  const auto sell = [&](Transaction& txn) -> Result<bool> {
     stock.Update(txn, 1, Add(&Stock::count, -1, {.min = 0}));
     if (stock.Get(txn, 1).ok()) return true;
     Unwrap(stock.Update(kv, 1, Add(&Stock::count, 1)));

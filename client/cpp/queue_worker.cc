@@ -278,7 +278,7 @@ class QueueWorker::Threads {
 
   const std::function<Status(TaskRun&)> run_;
   const std::optional<Milliseconds> stop_timeout_;
-  const HomeProcess process_;
+  const HomeProcess process_{};
   Dispatcher::Pin pin_;  // Stop() uses the dispatcher, even if the worker has ended
   Mutex mutex_;
   ConditionVariable wake_;

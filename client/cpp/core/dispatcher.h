@@ -212,7 +212,7 @@ class Dispatcher {
   void AfterRounds(int rounds, Task task);
 
   const Options options_;
-  const HomeProcess process_;
+  const HomeProcess process_{};
   const net::SystemClock clock_;
   Prng prng_;
   Status bad_options_;

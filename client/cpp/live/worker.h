@@ -60,7 +60,7 @@ class Worker {
   [[nodiscard]] Status AwaitStart(std::optional<Milliseconds> timeout = std::nullopt);
 
  private:
-  const HomeProcess process_;
+  const HomeProcess process_{};
   Waiter waiter_;
   std::atomic<std::thread::id> id_;
 

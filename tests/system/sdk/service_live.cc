@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/io_context.hpp>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -17,6 +19,7 @@
 #include <vector>
 
 #include "client/cpp/core/raw.h"
+#include "keel/asio.h"
 #include "keel/keel.h"
 #include "tests/system/sdk/live_options.h"
 #include "tests/unit/client/cpp/faulty_channel.h"
@@ -152,6 +155,17 @@ TEST_F(Observed, OperationsOfSeveralCallsKeepTheTraceOfTheirCaller) {
   current_trace = "lock";
   const Result<Lock> lock = Lock::Acquire(kv_, "lock");
   expect_traced("Txn");
+}
+
+TEST_F(Observed, ATransactionOnAnExecutorKeepsTheTraceOfItsCaller) {
+  boost::asio::io_context context;
+  const auto write = [](Transaction& txn) { txn.Put("k", 1); };
+  const auto check = [](const Status& status) { EXPECT_EQ(status, Status()); };
+  current_trace = "of the caller";
+  Transact(kv_, write, boost::asio::bind_executor(context, check));
+  current_trace = "of another request";
+  context.run();
+  EXPECT_EQ(Take("Txn").at(0).traceparent, "of the caller");
 }
 
 TEST_F(Observed, AnExplicitTraceWinsButDoesNotGetTheRenewalsOfALease) {

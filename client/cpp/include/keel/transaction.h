@@ -432,7 +432,8 @@ auto Transact(const Kv& kv, Function&& function, Token&& token = {}) {
     internal::CheckTemporary<Function, Token>();
     using Calls = internal::CallsOf<Token>;
     return Calls::Spawn(internal::Coroutines<Calls>::template Transact<Answer>(
-                            kv, std::forward<Function>(function), Calls::ThrowingToken(token)),
+                            Kv(internal::InCurrentTrace(kv.view())),
+                            std::forward<Function>(function), Calls::ThrowingToken(token)),
                         std::forward<Token>(token));
   } else {
     internal::RefuseToken<Answer, Token>();

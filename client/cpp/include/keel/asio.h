@@ -154,49 +154,58 @@ struct AsioHandler {
   const Dispatcher* core;
 };
 
+// Hides the types of a handler and its answer, so that a program compiles AsioOperation only once.
+struct Completion {
+  virtual ~Completion() = default;
+  // Moves from `given`, which points to an answer.
+  virtual void Store(void* given) = 0;
+  virtual void Run() = 0;
+};
+template <class Answer, class Handler>
+struct CompletionOf final : Completion {
+  explicit CompletionOf(Handler given) : handler(std::move(given)) {}
+  void Store(void* given) override { answer.emplace(std::move(*static_cast<Answer*>(given))); }
+  void Run() override { handler(nullptr, std::move(*answer)); }
+
+  Handler handler;
+  std::optional<Answer> answer;
+};
+
 // Holds a handler, and keeps its executor running, until the operation or the context ends. Any
 // thread may call the methods.
-template <class Handler>
+template <bool kPosts>
 class AsioOperation final : public Cancellable {
  public:
-  explicit AsioOperation(Handler handler)
-      : executor_(asio::prefer(ExecutorOf(handler), asio::execution::outstanding_work.tracked)),
-        handler_(std::move(handler)) {}
+  AsioOperation(const asio::any_io_executor& executor, asio::cancellation_slot slot,
+                Completion* owned)
+      : slot_(slot),
+        executor_(asio::prefer(executor, asio::execution::outstanding_work.tracked)),
+        handler_(owned) {}
 
   // `start` takes this object and returns an Operation. Initiate() of keel/async.h explains
   // `source`.
-  template <class Start>
+  template <class Answer, class Handler, class Start>
   static void Begin(Handler handler, Start start, std::shared_ptr<Cancellable> source = nullptr) {
-    auto slot = asio::get_associated_cancellation_slot(handler);
-    asio::execution_context* const context =
-        kHasExecutor<Handler> ? &asio::query(ExecutorOf(handler), asio::execution::context)
-                              : nullptr;
-    const auto self = std::make_shared<AsioOperation>(std::move(handler));
-    if (context != nullptr) asio::use_service<AsioOperations>(*context).Add(self);
-    if (slot.is_connected()) {
-      slot.assign([weak = std::weak_ptr(self), source](asio::cancellation_type /*type*/) {
-        if (source != nullptr) return source->CancelOperation();
-        if (const auto running = weak.lock()) running->Cancel();
-      });
-    }
+    const asio::any_io_executor executor = ExecutorOf(handler);
+    const asio::cancellation_slot slot = asio::get_associated_cancellation_slot(handler);
+    const std::shared_ptr<AsioOperation> self =
+        Create(executor, slot, new CompletionOf<Answer, Handler>(std::move(handler)), source);
     Operation operation = start(self);
     const MutexLock lock(&self->mutex_);
-    if (self->handler_.has_value()) self->operation_ = std::move(operation);
+    if (self->handler_ != nullptr) self->operation_ = std::move(operation);
   }
 
-  template <class Answer>
-  void Complete(Answer answer) {
+  // `answer` points to the type that Begin() has got.
+  void Complete(void* answer) {
     MutexLock lock(&mutex_);
-    if (!handler_.has_value()) return;
-    auto call = [handler = std::move(*handler_), answer = std::move(answer)]() mutable {
-      auto slot = asio::get_associated_cancellation_slot(handler);
+    if (handler_ == nullptr) return;
+    handler_->Store(answer);
+    auto call = [handler = std::move(handler_), slot = slot_]() mutable {
       if (slot.is_connected()) slot.clear();
-      handler(nullptr, std::move(answer));
+      handler->Run();
     };
-    handler_.reset();
     operation_ = {};
-    if (kHasExecutor<Handler>)
-      return asio::post(std::exchange(executor_, nullptr), std::move(call));
+    if (kPosts) return asio::post(std::exchange(executor_, nullptr), std::move(call));
     lock.Unlock();
     call();
   }
@@ -204,11 +213,27 @@ class AsioOperation final : public Cancellable {
   template <class Use>
   void WithExecutor(Use use) {
     const MutexLock lock(&mutex_);
-    if (!handler_.has_value()) return;
+    if (handler_ == nullptr) return;
     asio::post(executor_, [use = std::move(use), executor = executor_] { use(executor); });
   }
 
  private:
+  static std::shared_ptr<AsioOperation> Create(const asio::any_io_executor& executor,
+                                               asio::cancellation_slot slot, Completion* owned,
+                                               const std::shared_ptr<Cancellable>& source) {
+    auto self = std::make_shared<AsioOperation>(executor, slot, owned);
+    if (kPosts) {
+      asio::use_service<AsioOperations>(asio::query(executor, asio::execution::context)).Add(self);
+    }
+    if (slot.is_connected()) {
+      slot.assign([weak = std::weak_ptr(self), source](asio::cancellation_type /*type*/) {
+        if (source != nullptr) return source->CancelOperation();
+        if (const auto running = weak.lock()) running->Cancel();
+      });
+    }
+    return self;
+  }
+
   void Cancel() {
     const MutexLock lock(&mutex_);
     operation_.Cancel();
@@ -217,17 +242,17 @@ class AsioOperation final : public Cancellable {
   // that thread may be waiting for the mutex.
   void CancelOperation() override {
     MutexLock lock(&mutex_);
-    [[maybe_unused]] const std::optional<Handler> handler = std::move(handler_);
+    const std::unique_ptr<Completion> handler = std::move(handler_);
     const Operation operation = std::exchange(operation_, {});
-    handler_.reset();
     executor_ = nullptr;
     lock.Unlock();
     operation.Cancel();
   }
 
+  const asio::cancellation_slot slot_;
   Mutex mutex_;
   asio::any_io_executor executor_ KEEL_GUARDED_BY(mutex_);
-  std::optional<Handler> handler_ KEEL_GUARDED_BY(mutex_);
+  std::unique_ptr<Completion> handler_ KEEL_GUARDED_BY(mutex_);
   Operation operation_ KEEL_GUARDED_BY(mutex_);
 };
 
@@ -253,9 +278,10 @@ struct TokenCalls {
     const auto begin = []<class Handler>(Handler handler, Start owned,
                                          std::shared_ptr<Cancellable> from) {
       const auto run = [&](const auto& self) {
-        return owned(Done<Answer>([self](Answer answer) { self->Complete(std::move(answer)); }));
+        return owned(Done<Answer>([self](Answer answer) { self->Complete(&answer); }));
       };
-      AsioOperation<Handler>::Begin(std::move(handler), run, std::move(from));
+      AsioOperation<kHasExecutor<Handler>>::template Begin<Answer>(std::move(handler), run,
+                                                                   std::move(from));
     };
     return Launch<Answer>(core, begin, std::forward<Token>(token), std::move(start),
                           std::move(source));
@@ -275,7 +301,8 @@ struct TokenCalls {
   static auto Work(WorkRequest request, Function function, Token&& token) {
     const auto begin = []<class Handler>(Handler handler, WorkRequest work,
                                          std::shared_ptr<Function> shared) {
-      AsioOperation<Handler>::Begin(std::move(handler), [&](const auto& self) {
+      using Running = AsioOperation<kHasExecutor<Handler>>;
+      Running::template Begin<Status>(std::move(handler), [&](const auto& self) {
         const auto spawn = [self, shared](const std::shared_ptr<TaskRun>& run) {
           self->WithExecutor([run, shared](const asio::any_io_executor& executor) {
             asio::co_spawn(executor, RunTask<T>(run, shared),
@@ -284,7 +311,7 @@ struct TokenCalls {
                            });
           });
         };
-        return StartWork(work, spawn, [self](Status end) { self->Complete(std::move(end)); });
+        return StartWork(work, spawn, [self](Status end) { self->Complete(&end); });
       });
     };
     const Dispatcher* const core = request.kv.view().core;

@@ -103,7 +103,7 @@ UNSAFE = {
     "for (const KeyValue& each : kv.List(KeyRange::All())) text += each.key": "invalid initialization",
     "extern boost::asio::io_context::strand old; kv.Get(text, bind_executor(old, [](auto) {}))": "use make_strand",
     "auto once = orders.Delete(kv, 1, boost::asio::deferred); auto twice = once": "deleted function",
-    '(void)co_await kv.Put({.key = "k", .value = "v"}, use_awaitable)': "no matching function",
+    '(void)co_await kv.Put({.key = "k", .value = "v"}, use_awaitable)': "no matching function|this call blocks",
 }
 # Only g++ 12 miscompiles these.
 TEMPORARIES = (

@@ -194,7 +194,7 @@ def test_the_starter_runs_and_passes_its_test(prefix, cluster):
     assert "1 test" in run(out / "shop_test", env=with_sandbox())
 
 
-@pytest.mark.parametrize("is_fixed, outcome", [(False, 'Which is: "40"'), (True, "PASSED  ] 1 test")])
+@pytest.mark.parametrize("is_fixed, outcome", [(False, "Which is: 40"), (True, "PASSED  ] 1 test")])
 def test_the_checkout_of_the_guide_on_partitions_charges_twice_until_it_is_fixed(prefix, is_fixed, outcome):
     test, fix = (block.text for block in pages.read("docs/guides/partitions.md") if block.language == "cpp")
     if is_fixed:

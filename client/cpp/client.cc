@@ -42,7 +42,7 @@ View::View(Dispatcher* client)
       timeout(core->options().timeout),
       read(core->options().read) {}
 
-const ClientObserver& ObserverOf(const View& view) { return view.core->options().observer; }
+const ClientObserver& ObserverOf(const View& view) { return view.core->observer(); }
 
 void Operation::Cancel() const {
   if (instead != nullptr) return instead->CancelOperation();
@@ -70,7 +70,7 @@ Status internal::StatusOf(const std::exception_ptr& thrown) {
 
 void internal::LogException(const Dispatcher* core, const char* function) {
   const ClientObserver none;
-  WriteLog(core == nullptr ? none : core->options().observer, LogRecord::Level::kWarning,
+  WriteLog(core == nullptr ? none : core->observer(), LogRecord::Level::kWarning,
            std::string(function) + " has thrown an exception", StatusOf(std::current_exception()));
 }
 

@@ -1,6 +1,7 @@
 #include "keel/scheduler.h"
 
 #include <atomic>
+#include <thread>
 
 #include "base/check.h"
 #include "base/mutex.h"
@@ -17,14 +18,20 @@ struct Suspension::State : std::enable_shared_from_this<State> {
     const MutexLock lock(&mutex);
     operation = {};
     if (coroutine == nullptr) return;
+    posting_thread = std::this_thread::get_id();
     try {
       scheduler.Post([self = shared_from_this()] { self->Resume(); });
     } catch (...) {
       LogException(core, "a Scheduler");
     }
+    posting_thread = std::thread::id();
   }
 
   void Resume() {
+    // The end of the coroutine may free the program's queue, so wait until `post` has left it.
+    if (posting_thread != std::this_thread::get_id()) {
+      const MutexLock wait(&mutex);
+    }
     void* const address = coroutine.exchange(nullptr);
     if (address == nullptr) return;
     source = nullptr;
@@ -39,6 +46,7 @@ struct Suspension::State : std::enable_shared_from_this<State> {
   // It is null unless the coroutine waits. The thread that takes it out also owns `source`.
   std::atomic<void*> coroutine = nullptr;
   std::shared_ptr<Cancellable> source;
+  std::atomic<std::thread::id> posting_thread;
   Mutex mutex;
   Operation operation KEEL_GUARDED_BY(mutex);
 };
@@ -46,7 +54,7 @@ struct Suspension::State : std::enable_shared_from_this<State> {
 Suspension::Suspension(const Dispatcher* core, Scheduler scheduler,
                        std::shared_ptr<Cancellable> source)
     : state_(std::make_shared<State>(core, std::move(scheduler), std::move(source))),
-      pin_(core == nullptr ? nullptr : core->pin()) {}
+      pin_(core == nullptr ? nullptr : core->coroutine_pin()) {}
 
 Suspension::~Suspension() {
   if (state_ == nullptr || state_->coroutine.exchange(nullptr) == nullptr) return;

@@ -327,10 +327,10 @@ Operation Transaction::StartRestart(const std::shared_ptr<State>& state, Done<St
 
 // A transaction already splits its reads into calls at one revision.
 Operation Kv::StartGetMany(std::vector<std::string> keys,
-                           Done<Result<std::vector<std::optional<KeyValue>>>> done) const {
+                           Done<Result<std::vector<Optional<KeyValue>>>> done) const {
   auto report = [done = std::move(done)](Transaction::Rows rows) mutable {
     if (!rows.ok()) return done(rows.status());
-    std::vector<std::optional<KeyValue>> kvs;
+    std::vector<Optional<KeyValue>> kvs;
     for (QueryResult& answer : rows->answers) {
       kvs.push_back(answer.rows.empty() ? std::nullopt : std::optional(std::move(answer.rows[0])));
     }

@@ -7,7 +7,13 @@ namespace keel {
 namespace {
 
 // In etcd's API, a range with this end has no upper bound.
-const std::string kNoEnd(1, '\0');
+// A program may make a range before main(), so this is a constant.
+constexpr std::string_view kNoEnd("\0", 1);
+
+// Every program that has a client links this file. This runs before the program's own statics.
+[[gnu::constructor(101)]] void ThrowForMissingValues() {
+  SetMissingValueHandler([](const Status& failure) { throw Error(failure); });
+}
 
 }  // namespace
 
@@ -15,14 +21,14 @@ KeyRange KeyRange::Prefix(std::string_view prefix) {
   if (prefix.empty()) return All();
   std::string end(prefix);
   while (!end.empty() && end.back() == '\xff') end.pop_back();
-  if (end.empty()) return {std::string(prefix), kNoEnd};
+  if (end.empty()) return From(prefix);
   end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
   return {std::string(prefix), std::move(end)};
 }
 
 KeyRange KeyRange::From(std::string_view key) {
   // No key is empty; the smallest one is a single zero byte.
-  return {key.empty() ? kNoEnd : std::string(key), kNoEnd};
+  return {std::string(key.empty() ? kNoEnd : key), std::string(kNoEnd)};
 }
 
 KeyRange KeyRange::All() { return From(""); }
@@ -40,12 +46,6 @@ bool IsTooLarge(const Status& status) {
          HasReason(status, ApiError::kRequestTooLarge) ||
          HasReason(status, ApiError::kMessageTooLarge);
 }
-
-// Every program that has a client links this file.
-[[maybe_unused]] const bool kThrowsForMissingValues = [] {
-  SetMissingValueHandler([](const Status& failure) { throw Error(failure); });
-  return true;
-}();
 
 bool IsOutOfBounds(const Status& status) { return HasReason(status, ApiError::kOutOfBounds); }
 

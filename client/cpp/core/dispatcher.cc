@@ -77,7 +77,9 @@ bool Dispatcher::Close() {
   constexpr int kRounds = 16;
   std::promise<void> closed;
   const std::future<void> end = closed.get_future();
-  executor_->Post([this, closed = std::move(closed)]() mutable {
+  bool has_coroutines = false;
+  executor_->Post([this, &has_coroutines, closed = std::move(closed)]() mutable {
+    has_coroutines = coroutine_pin_.use_count() > 1;
     CloseAll();
     AfterRounds(kRounds, [this, closed = std::move(closed)]() mutable {
       if (!options_.own_thread) executor_->Stop();
@@ -86,7 +88,13 @@ bool Dispatcher::Close() {
   });
   if (options_.own_thread) end.wait();
   while (end.wait_for(Milliseconds(0)) != std::future_status::ready) executor_->Run();
-  return pin_.use_count() == 1;
+  is_closed_ = true;
+  return !has_coroutines && coroutine_pin_.use_count() == 1 && pin_.use_count() == 1;
+}
+
+const ClientObserver& Dispatcher::observer() const {
+  static const auto* const kSilent = new ClientObserver{.on_log = [](const LogRecord&) {}};
+  return is_closed_ ? *kSilent : options_.observer;
 }
 
 void Dispatcher::AfterRounds(int rounds, Task task) {
@@ -108,12 +116,11 @@ void Dispatcher::CloseAll() {
 Status Dispatcher::OpenTls() {
   TlsOptions tls = options_.tls.value_or(TlsOptions());
   tls.protocols = {"h2"};
-  auto contexts =
-      net::tls::ContextSource::Open(tls, [this](const Status& status, const auto& /*context*/) {
-        if (status.ok()) return;
-        WriteLog(options_.observer, LogRecord::Level::kWarning, "keeping the previous certificates",
-                 status);
-      });
+  auto contexts = net::tls::ContextSource::Open(tls, [this](const Status& status,
+                                                            const auto& /*context*/) {
+    if (status.ok()) return;
+    WriteLog(observer(), LogRecord::Level::kWarning, "keeping the previous certificates", status);
+  });
   // NOT_FOUND for a missing file would look like the reply to a request.
   if (!contexts.ok()) return InvalidArgument(std::string(contexts.status().message()));
   tls_contexts_ = std::move(*contexts);
@@ -300,8 +307,9 @@ void Dispatcher::EndAbandonedCalls() {
 
 void Dispatcher::Report(const Call& call, const Result<std::string>& result) const {
   const CallSpec& spec = call.spec;
-  if (!options_.observer.on_call || spec.is_pause) return;
-  ReportCall(options_.observer,
+  const ClientObserver& current = observer();
+  if (!current.on_call || spec.is_pause) return;
+  ReportCall(current,
              {.method = spec.path.substr(spec.path.starts_with('/') ? 1 : 0),
               .traceparent = spec.traceparent,
               .status = result.status(),
@@ -311,8 +319,8 @@ void Dispatcher::Report(const Call& call, const Result<std::string>& result) con
 }
 
 void Dispatcher::LogAttempt(const Call& call, const Attempt& attempt, const Status& failure) const {
-  if (!options_.observer.on_log) return;
-  WriteLog(options_.observer, LogRecord::Level::kDebug,
+  if (!observer().on_log) return;
+  WriteLog(observer(), LogRecord::Level::kDebug,
            std::string(call.spec.path) + " has failed at " + attempt.endpoint->name, failure);
 }
 

@@ -115,6 +115,11 @@ class Dispatcher {
   // An object holds a pin for as long as it may use the dispatcher without being asked to.
   using Pin = std::shared_ptr<const void>;
   [[nodiscard]] Pin pin() const { return pin_; }
+  // A coroutine that waits when the client closes may go on to further calls. So this pin counts
+  // even if the coroutine has dropped it by the end of Close().
+  [[nodiscard]] Pin coroutine_pin() const { return coroutine_pin_; }
+  // After Close(), it is a silent one, because the program may have freed what its own one uses.
+  [[nodiscard]] const ClientObserver& observer() const;
 
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Status& status() const { return bad_options_; }
@@ -221,7 +226,9 @@ class Dispatcher {
   std::atomic<size_t> operations_bytes_ = 0;
   std::atomic<uint64_t> known_outage_end_us_ = 0;
   bool closing_ = false;
+  std::atomic<bool> is_closed_ = false;
   const Pin pin_ = std::make_shared<bool>();
+  const Pin coroutine_pin_ = std::make_shared<bool>();
 
   // Submitted calls that the executor has not taken yet.
   Mutex inbox_mutex_;

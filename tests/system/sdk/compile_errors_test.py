@@ -50,6 +50,7 @@ WRONG_FIELDS = {
     "(void)Where(&Order::placed, 1700000000)": WRONG_TYPE,
     "(void)Set(&Order::placed, std::chrono::system_clock::now())": WRONG_TYPE,
     '(void)kv.Put("k", Undeclared::kOnly)': "KEEL_ENUM",
+    '(void)kv.Put("k", std::vector<char>())': "list of numbers",
     '(void)kv.Put("k", std::chrono::steady_clock::now())': "system_clock",
     "for (auto& stop : OrThrow(orders.Get(kv, 1))->stops) text += stop.city": "temporary optional can dangle",
     "(void)Add(&Order::user, 1)": "needs an integer field",
@@ -95,6 +96,7 @@ WRONG_CALLS = {
     "for (const auto& row : orders.Query(kv, {})->rows) (void)row": "write .value...member",
 }
 UNSAFE = {
+    "struct Gift : Order { int wrapping; }; const Gift gift{}; (void)orders.Insert(kv, gift)": "deleted function",
     'PutRequest("stock", 0)': "deleted function",
     '(void)(ValueOf("stock") > 0)': "deleted function",
     "Kv dangling = Client()": "deleted function",
@@ -107,6 +109,7 @@ UNSAFE = {
 }
 # Only g++ 12 miscompiles these.
 TEMPORARIES = (
+    "(void)Scheduler([text](auto) {})",
     '(void)co_await orders.Insert(kv, {.user = "ann"}, use_awaitable)',
     '(void)co_await orders.InsertWithId(kv, 1, Order{"ann"}, {}, use_awaitable)',
     '(void)co_await parcels.Enqueue(kv, {"Oslo"}, use_awaitable)',

@@ -1,6 +1,7 @@
 // Tests with real members of coroutines that know nothing of Asio. drogon/ has a real framework.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <mutex>
@@ -204,6 +205,41 @@ TEST_F(Scheduled, TheEndOfTheClientResumesAWaitingCoroutine) {
   WaitForLockKeys(2);
   other.reset();
   Finish(job);
+}
+
+// The coroutine resumes and drops its last operation while the client still closes.
+TEST_F(Scheduled, ACoroutineThatOutlivesItsClientReachesNeitherFreedMemoryNorTheObserver) {
+  std::atomic<bool> is_closed = false;
+  Options options = LiveOptions();
+  options.observer.on_call = [&](const CallReport& /*call*/) { EXPECT_FALSE(is_closed); };
+  auto client = std::make_unique<Client>(options);
+  const Kv kv = client->WithPrefix(prefix_);
+  const Queue<Score> queue("waits");
+  OrThrow(queue.Create(kv));
+  const auto wait = [&]() -> Job {
+    const ClaimOptions long_wait{.timeout = std::chrono::hours(1)};
+    (void)co_await queue.Claim(kv, long_wait, AsResult(here_));
+    is_closed.wait(false);
+    const Result<PutResult> put = co_await kv.Put("a", "1", AsResult(here_));
+    EXPECT_EQ(put.status().code(), Code::kCancelled);
+  };
+  const Job job = wait();
+  std::thread closer([&] {
+    client.reset();
+    is_closed = true;
+    is_closed.notify_all();
+  });
+  Finish(job);
+  closer.join();
+}
+
+TEST_F(Scheduled, ACoroutineMayBeDestroyedWhileItWaitsForAPage) {
+  const auto list = [&]() -> Job {
+    const auto pages = std::make_unique<Pages>(kv_.List(KeyRange::Prefix("")));
+    co_await pages->Next(here_);
+  };
+  for (int i = 0; i < 20; ++i) list();
+  EXPECT_TRUE(kv_.Get("any").ok());
 }
 
 TEST(ScheduledDeathTest, NoCoroutineResumesOnTheThreadOfTheClient) {

@@ -3,10 +3,12 @@
 
 #include <chrono>
 #include <map>
+#include <memory_resource>
 #include <string>
 #include <vector>
 
 #include "keel/asio.h"
+#include "keel/json.h"
 #include "keel/keel.h"
 #include "tests/system/sdk/live_options.h"
 
@@ -156,7 +158,7 @@ TEST_F(Rows, AKeyTakesAndReturnsAnyValue) {
   ASSERT_TRUE(kv_.Put("stock", 0).ok());
   EXPECT_EQ(OrThrow(kv_.Add("stock", 2)).value, 2);
   EXPECT_EQ(OrThrow(kv_.Get<int>("stock")), 2);
-  EXPECT_EQ(OrThrow(kv_.GetMany<int>({"none", "stock"})), (std::vector<std::optional<int>>{{}, 2}));
+  EXPECT_EQ(OrThrow(kv_.GetMany<int>({"none", "stock"})), (std::vector<Optional<int>>{{}, 2}));
   EXPECT_EQ(OrThrow(kv_.Get<bool>("none")), std::nullopt);
 
   const SaleLine line{"cup"};
@@ -166,6 +168,38 @@ TEST_F(Rows, AKeyTakesAndReturnsAnyValue) {
   EXPECT_EQ(kv_.GetMany<int>({"stock", "line"}).status().code(), Code::kFailedPrecondition);
   EXPECT_EQ(kv_.Put("line", Progress::kNameless).status().code(), Code::kInvalidArgument);
 }
+
+TEST_F(Rows, EveryKindOfStringIsText) {
+  struct Name : std::string {};
+  OrThrow(kv_.Put("derived", Name{"ann"}));
+  OrThrow(kv_.Put("list", std::vector<std::pmr::string>{"bob"}));
+  EXPECT_EQ(OrThrow(kv_.Get<std::string>("derived")), "ann");
+  EXPECT_EQ(OrThrow(kv_.Get<std::pmr::string>("derived")), "ann");
+  EXPECT_EQ(OrThrow(kv_.Get<std::string>("list")), R"(["bob"])");
+}
+
+TEST_F(Rows, AnEnumKeepsItsNameInADocument) {
+  const nlohmann::json row = {{"progress", Progress::kPaid}};
+  EXPECT_EQ(row.dump(), R"({"progress":"paid"})");
+  EXPECT_EQ(row["progress"].get<Progress>(), Progress::kPaid);
+}
+
+TEST_F(Rows, AMissingOneOfManyThrows) {
+  OrThrow(kv_.Put("two", 2));
+  std::vector<Optional<int>> found = OrThrow(kv_.GetMany<int>({"two", "none"}));
+  EXPECT_THROW((void)*found[1], Error);
+}
+
+// The library's own statics may not exist yet when these are made.
+const KeyRange kEarlyRange = KeyRange::From("a");
+const bool kThrowsEarly = [] {
+  try {
+    return Result<bool>(NotFound("none")).value();
+  } catch (const Error&) {
+    return true;
+  }
+}();
+TEST(BeforeMain, RangesAndResultsWork) { EXPECT_TRUE(kEarlyRange.Contains("z") && kThrowsEarly); }
 
 TEST_F(Rows, ACodecThatThrowsFailsOnlyItsRead) {
   ASSERT_TRUE(kv_.Put("weather", "warm").ok());

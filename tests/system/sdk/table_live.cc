@@ -98,7 +98,7 @@ TEST_F(Tables, RowsAreInsertedUpdatedAndDeleted) {
   EXPECT_EQ(Stored("orders", 1).dump(),
             R"({"cents":9223372036854775806,"code":"c","gift_of":null,"user":"ann"})");
   ASSERT_EQ(orders_.Delete(kv_, "x"), Status());
-  const std::vector<std::optional<Purchase>> rows = orders_.GetMany(kv_, {"x", 1}).value();
+  const std::vector<Optional<Purchase>> rows = orders_.GetMany(kv_, {"x", 1}).value();
   ASSERT_EQ(rows.size(), 2U);
   EXPECT_FALSE(rows[0].has_value());
   EXPECT_EQ(rows[1].value().cents, INT64_MAX - 1);

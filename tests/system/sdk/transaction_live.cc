@@ -184,14 +184,14 @@ TEST_F(Transactions, ManyKeysAreReadInTheirOrder) {
   std::vector<std::string> keys = {"k/b"};
   for (int i = 0; i < 4500; ++i) keys.push_back("none/" + std::to_string(i));
   keys.emplace_back("k/a");
-  const std::vector<std::optional<KeyValue>> found = kv_.GetMany(keys).value();
+  const std::vector<Optional<KeyValue>> found = kv_.GetMany(keys).value();
   ASSERT_EQ(found.size(), keys.size());
   EXPECT_EQ(found.front().value().key + found.back().value().key, "k/bk/a");
   EXPECT_FALSE(found[1].has_value());
   Transaction txn(kv_);
   txn.Delete("k/b");
   txn.Add("k/a", 1);
-  EXPECT_EQ(txn.GetMany<int>({"k/b", "k/a"}).value(), (std::vector<std::optional<int>>{{}, 2}));
+  EXPECT_EQ(txn.GetMany<int>({"k/b", "k/a"}).value(), (std::vector<Optional<int>>{{}, 2}));
   EXPECT_EQ(txn.GetMany<int>(keys).value().back(), 2);
 }
 

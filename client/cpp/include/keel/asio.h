@@ -1,6 +1,6 @@
 // Lets every operation take an Asio completion token (keel/async.h).
 //
-//   std::optional<Order> order = co_await orders.Get(kv, 7, use_awaitable);  // throws keel::Error
+//   Optional<Order> order = co_await orders.Get(kv, 7, use_awaitable);  // throws keel::Error
 //   auto [put] = co_await kv.Put("a", "1", as_tuple(use_awaitable));  // a Result<PutResult>
 //
 // No compiler warns of a dropped result of co_await. So the tokens that can be awaited, such as

@@ -69,6 +69,8 @@ Result<T> DecodeValue(std::string_view key, std::string_view bytes) {
   } catch (const std::exception& error) {
     // This may be the I/O thread, where stored data must not end the process.
     return NameKeyIn(FailedPrecondition(error.what()), key);
+  } catch (...) {
+    return NameKeyIn(FailedPrecondition("its codec has thrown an exception"), key);
   }
 }
 template <class T>
@@ -84,8 +86,7 @@ template <internal::Text T>
 struct Codec<T> {
   static Result<std::string> Encode(std::string_view text) { return std::string(text); }
   static Result<T> Decode(std::string_view bytes) {
-    static_assert(std::same_as<T, std::string>, "read text as a std::string, which owns it");
-    return std::string(bytes);
+    return internal::MakeText<T>(std::string(bytes));
   }
 };
 

@@ -1,7 +1,7 @@
 // Lets any C++20 coroutine await an operation, with a Scheduler as the token (keel/async.h).
 //
 //   const keel::Scheduler here([loop](auto resume) { loop->queueInLoop(std::move(resume)); });
-//   std::optional<Order> order = co_await orders.Get(kv, 7, here);  // throws keel::Error
+//   Optional<Order> order = co_await orders.Get(kv, 7, here);  // throws keel::Error
 //   Result<PutResult> put = co_await kv.Put("a", "1", keel::AsResult(here));
 //
 // The operation begins at the co_await, and the coroutine resumes only through the scheduler.

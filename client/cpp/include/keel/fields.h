@@ -152,12 +152,27 @@ template <class T>
 inline constexpr bool kIsOptional<Optional<T>> = true;
 template <class T>
 concept Integer = std::integral<T> && !std::same_as<T, bool>;
-template <class T>
-concept Text = std::same_as<T, std::string> || std::same_as<T, std::string_view> ||
-               std::same_as<std::decay_t<const T>, const char*> || std::same_as<T, char*>;
 // nlohmann::json, or one of its variants.
 template <class T>
 concept JsonDocument = requires(T json) { json.is_discarded(); };
+// A string, also one with another allocator or a derived one, or a view of one.
+template <class T>
+concept Text = !JsonDocument<T> && !ListsFields<T> && !std::is_null_pointer_v<T> &&
+               std::is_convertible_v<const T&, std::string_view>;
+template <class T>
+T MakeText(std::string text) {
+  static_assert(
+      requires(T owner) { owner.assign(text.data(), text.size()); },
+      "read text as a std::string, which owns it");
+  if constexpr (std::same_as<T, std::string>) {
+    return text;
+  } else {
+    T owner{};
+    if constexpr (requires { owner.assign(text.data(), text.size()); })
+      owner.assign(text.data(), text.size());
+    return owner;
+  }
+}
 template <class T>
 concept NumberedEnum = std::is_void_v<decltype(keel_enum(std::type_identity<T>()))>;
 template <class T>
@@ -297,8 +312,12 @@ void WriteJson(const T& value, JsonWriter* out) {
     }
     out->Close('}');
   } else if constexpr (JsonList<T> || JsonArray<T>) {
+    using Item = typename T::value_type;
+    static_assert(!std::same_as<Item, char> && !std::same_as<Item, char8_t>,
+                  "these characters would become a list of numbers: store text as a std::string, "
+                  "and bytes as a std::vector<std::byte>");
     out->Open('[');
-    for (const auto& item : value) WriteJson<typename T::value_type>(item, out);
+    for (const auto& item : value) WriteJson<Item>(item, out);
     out->Close(']');
   } else if constexpr (JsonTuple<T>) {
     out->Open('[');
@@ -345,8 +364,7 @@ T ReadJson(const JsonNode& node) {
     });
     return value;
   } else if constexpr (Text<T>) {
-    static_assert(std::same_as<T, std::string>, "read text as a std::string, which owns it");
-    return node.ToString();
+    return MakeText<T>(node.ToString());
   } else if constexpr (std::same_as<T, bool>) {
     return node.ToBool();
   } else if constexpr (std::signed_integral<T>) {

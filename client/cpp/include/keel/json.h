@@ -2,8 +2,8 @@
 //
 // With this header, Keel stores nlohmann::json, as in an untyped Table<nlohmann::json>, and every
 // type that converts to it, except for an enum, which always needs KEEL_ENUM. A struct with
-// KEEL_JSON converts to nlohmann::json and back. Only text passes between the two libraries, so the
-// program may have any version of nlohmann's.
+// KEEL_JSON, and such an enum, converts to nlohmann::json and back. Only text passes between the
+// two libraries, so the program may have any version of nlohmann's.
 #pragma once
 
 #include <cmath>
@@ -55,7 +55,8 @@ struct ForeignJson<T> {
 // @cond
 // As all conversions of that library do, these throw for a value that does not fit.
 template <class T>
-  requires(keel::internal::ListsFields<T> && !keel::internal::HasToJson<T>)
+  requires((keel::internal::ListsFields<T> && !keel::internal::HasToJson<T>) ||
+           keel::internal::NamedEnum<T>)
 struct nlohmann::adl_serializer<T> {
   template <class Json>
   static void to_json(Json& json, const T& value) {

@@ -64,7 +64,7 @@ class Kv {
     return Call(std::forward<Token>(token), &Kv::StartGetAs<T>,
                 std::string(std::forward<Key>(key)));
   }
-  // Returns a Result<std::vector<std::optional<T>>> in the order of the keys, read at one revision.
+  // Returns a Result<std::vector<Optional<T>>> in the order of the keys, read at one revision.
   template <class T = KeyValue, class Token = Blocking>
   auto GetMany(std::vector<std::string> keys, Token&& token = {}) const {
     return Call(std::forward<Token>(token), &Kv::StartGetManyAs<T>, std::move(keys));
@@ -154,7 +154,7 @@ class Kv {
 
   Operation StartGet(std::string key, Done<Result<Optional<KeyValue>>> done) const;
   Operation StartGetMany(std::vector<std::string> keys,
-                         Done<Result<std::vector<std::optional<KeyValue>>>> done) const;
+                         Done<Result<std::vector<Optional<KeyValue>>>> done) const;
   Operation StartPut(PutRequest request, Done<Result<PutResult>> done) const;
   Operation StartAdd(AddRequest request, Done<Result<AddResult>> done) const;
 
@@ -179,14 +179,14 @@ class Kv {
   }
   template <class T>
   Operation StartGetManyAs(std::vector<std::string> keys,
-                           Done<Result<std::vector<std::optional<T>>>> done) const {
+                           Done<Result<std::vector<Optional<T>>>> done) const {
     if constexpr (std::same_as<T, KeyValue>) {
       return StartGetMany(std::move(keys), std::move(done));
     } else {
       return StartGetMany(std::move(keys), [done = std::move(done)](const auto& found) mutable {
         if (!found.ok()) return done(found.status());
-        std::vector<std::optional<T>> values;
-        for (const std::optional<KeyValue>& each : *found) {
+        std::vector<Optional<T>> values;
+        for (const Optional<KeyValue>& each : *found) {
           Result<Optional<T>> value = internal::DecodeIfFound<T>(each);
           if (!value.ok()) return done(value.status());
           values.push_back(std::move(*value));

@@ -22,6 +22,8 @@ namespace keel {
 class Pages {
  public:
   Pages(Kv kv, GetRequest request, uint64_t page_size);
+  Pages(Pages&&) = default;
+  Pages& operator=(Pages&&) = default;
 
   class Iterator {
    public:
@@ -51,40 +53,31 @@ class Pages {
   [[nodiscard]] Iterator begin();
   [[nodiscard]] static std::default_sentinel_t end() { return {}; }
 
-  // Returns a Result with the keys of the next page; an empty page marks the end. With a token,
-  // this object must stay until the operation has ended.
+  // Returns a Result with the keys of the next page; an empty page marks the end.
   template <class Token = Blocking>
   auto Next(Token&& token = {}) & {
-    const auto start = [this](Done<Page> done) { return StartNext(std::move(done)); };
-    return internal::Run<Page>(*kv_.view().core, start, std::forward<Token>(token));
+    const auto start = [state = state_](Done<Page> done) {
+      return StartNext(state, std::move(done));
+    };
+    return internal::Run<Page>(core(), start, std::forward<Token>(token));
   }
 
   // The revision at which all pages are read; none before the first page.
-  [[nodiscard]] Revision revision() const { return request_.revision; }
+  [[nodiscard]] Revision revision() const;
   // Number of keys in the whole range, known after the first page; 0 without `with_count`.
-  [[nodiscard]] uint64_t count() const { return count_; }
+  [[nodiscard]] uint64_t count() const;
 
  private:
   using Page = Result<std::vector<KeyValue>>;
+  // An operation shares it, because a coroutine that is destroyed takes its Pages along.
+  struct State;
 
   void Advance();
-  Operation StartNext(Done<Page> done);
-  // Returns nothing after the last page.
-  [[nodiscard]] std::optional<GetRequest> PlanFetch();
-  void OnFetched(Result<GetResult> page);
-  [[nodiscard]] bool RepeatsEmptyKey() const;
+  static Operation StartNext(const std::shared_ptr<State>& state, Done<Page> done);
+  [[nodiscard]] const Dispatcher& core() const;
 
-  Kv kv_;
-  GetRequest request_;
-  uint64_t left_ = 0;  // the rest of the request's own limit; 0 means no limit
-  GetResult page_;
-  size_t position_ = 0;  // of the next key in the page
+  std::shared_ptr<State> state_;
   std::optional<Result<KeyValue>> current_;
-  uint64_t count_ = 0;
-  bool has_fetched_ = false;
-  bool last_page_ = false;
-  bool finished_ = false;
-  Status status_;
 };
 
 }  // namespace keel

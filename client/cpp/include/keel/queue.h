@@ -64,6 +64,9 @@ class Queue {
   Number Enqueue(Transaction& txn, const T& body, EnqueueOptions options = {}) const {
     return calls_.Enqueue(txn, internal::EncodeRow(body), options.delay);
   }
+  // A body of a derived type would lose its own members.
+  Number Enqueue(Transaction&, const internal::SubclassOf<T> auto&,
+                 EnqueueOptions = {}) const = delete;
   // An untyped body has no members of the type Reference, so these set its fields.
   Number Enqueue(Transaction& txn, const T& body, EnqueueOptions options,
                  References references) const

@@ -19,6 +19,10 @@ class Scheduler {
   // threads, and return without blocking. If it runs the argument on the client's I/O thread
   // instead, the program stops.
   explicit Scheduler(std::function<void(std::function<void()>)> post) : post_(std::move(post)) {}
+  template <std::invocable<std::function<void()>> Function>
+  explicit Scheduler(Function&& post) : post_(std::forward<Function>(post)) {
+    internal::CheckTemporary<Function>();
+  }
 
   void Post(std::function<void()> resume) const { post_(std::move(resume)); }
 

@@ -93,14 +93,13 @@ class Table {
     return GetRow(from, id, {}, std::forward<Token>(token));
   }
 
-  // Returns a Result<std::vector<std::optional<T>>> in the order of the ids, read at one revision.
+  // Returns a Result<std::vector<Optional<T>>> in the order of the ids, read at one revision.
   template <class Token = Blocking>
   auto GetMany(const KvOrTransaction& from, const std::vector<RowId>& ids,
                Token&& token = {}) const {
     const auto decode =
-        [calls =
-             calls_](const internal::ReadResult& read) -> Result<std::vector<std::optional<T>>> {
-      std::vector<std::optional<T>> values;
+        [calls = calls_](const internal::ReadResult& read) -> Result<std::vector<Optional<T>>> {
+      std::vector<Optional<T>> values;
       for (const QueryResult& answer : read.answers) {
         KEEL_ASSIGN_OR_RETURN(auto value, internal::DecodeFirstRow<T>(calls, answer, read.inserts));
         values.push_back(std::move(value));
@@ -155,6 +154,11 @@ class Table {
   Reference Insert(Transaction& txn, const T& row, InsertOptions options = {}) const {
     return Reference(calls_.Insert(txn, nullptr, internal::EncodeRow(row), options));
   }
+  // A row of a derived type would lose its own members.
+  Reference Insert(Transaction&, const internal::SubclassOf<T> auto&,
+                   InsertOptions = {}) const = delete;
+  void InsertWithId(Transaction&, const RowId&, const internal::SubclassOf<T> auto&,
+                    InsertOptions = {}) const = delete;
   // An untyped row has no members of the type Reference, so these set its fields.
   Reference Insert(Transaction& txn, const T& row, InsertOptions options,
                    References references) const

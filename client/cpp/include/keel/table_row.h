@@ -121,6 +121,9 @@ class TableCalls {
   std::string name_;
 };
 
+template <class Derived, class Base>
+concept SubclassOf = std::derived_from<Derived, Base> && !std::same_as<Derived, Base>;
+
 // An error in either one becomes that of the request.
 void AppendQueries(const ReadRequest& more, ReadRequest* request);
 
@@ -154,7 +157,7 @@ template <class T, bool kIsList>
 class RowRead {
  public:
   // A missing row is std::nullopt.
-  using Value = std::conditional_t<kIsList, std::vector<std::optional<T>>, std::optional<T>>;
+  using Value = std::conditional_t<kIsList, std::vector<Optional<T>>, Optional<T>>;
 
   RowRead(internal::TableCalls table, std::vector<RowId> ids, std::vector<std::string> fields)
       : table_(std::move(table)), ids_(std::move(ids)), fields_(std::move(fields)) {}
@@ -167,7 +170,7 @@ class RowRead {
   }
   // Takes the answers from `next` on, and keeps the first error.
   Value Decode(const internal::ReadResult& read, size_t* next, Status* error) const {
-    std::vector<std::optional<T>> values;
+    std::vector<Optional<T>> values;
     while (values.size() < ids_.size()) {
       auto value = internal::DecodeFirstRow<T>(table_, read.answers[(*next)++], read.inserts);
       if (error->ok()) *error = value.status();

@@ -110,8 +110,8 @@ struct ReadResult {
                                                        const ListOptions& options);
 
 template <class T>
-Result<std::vector<std::optional<T>>> DecodeValues(const ReadResult& read) {
-  std::vector<std::optional<T>> values;
+Result<std::vector<Optional<T>>> DecodeValues(const ReadResult& read) {
+  std::vector<Optional<T>> values;
   values.reserve(read.answers.size());
   for (const QueryResult& answer : read.answers) {
     values.emplace_back();
@@ -123,7 +123,7 @@ Result<std::vector<std::optional<T>>> DecodeValues(const ReadResult& read) {
 }
 template <class T>
 Result<Optional<T>> DecodeFirstValue(const ReadResult& read) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<std::optional<T>> values, DecodeValues<T>(read));
+  KEEL_ASSIGN_OR_RETURN(std::vector<Optional<T>> values, DecodeValues<T>(read));
   return std::move(values.front());
 }
 
@@ -146,7 +146,7 @@ class Transaction {
     return Fetch(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,
                  std::forward<Token>(token));
   }
-  // Returns a Result<std::vector<std::optional<T>>> in the order of the keys. One call reads up to
+  // Returns a Result<std::vector<Optional<T>>> in the order of the keys. One call reads up to
   // 2,000 of them.
   template <class T = std::string, class Token = Blocking>
   auto GetMany(std::vector<std::string> keys, Token&& token = {}) {

@@ -246,8 +246,9 @@ void Member::RunNode() {
 }
 
 Status Member::StartArchive() {
-  KEEL_RETURN_IF_ERROR(
-      archive_.Start(node_.get(), std::bind_front(&PeerPort::is_replaced, peers_.get())));
+  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get(),
+                                      std::bind_front(&PeerPort::is_replaced, peers_.get()),
+                                      std::bind_front(&PeerPort::OnNotice, peers_.get())));
   archive_probe_.Start({.clock = &clock_,
                         .executor = threads_->archive_probe.executor(),
                         .disk = directory_.disk(),

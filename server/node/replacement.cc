@@ -21,12 +21,13 @@ void FenceReplacedCluster(Node* node, Executor* role, const ReplacementProof& pr
     if (std::holds_alternative<raft::ReadRefusal>(read)) return again();
     const kv::ReadView& view = *std::get<std::shared_ptr<const kv::ReadView>>(read);
     if (!proof.still_holds() || proof.IsRejectedIn(view)) return proof.done(false);
-    kv::FenceOp step{kv::Fence::kWrites, proof.successor};
+    kv::FenceOp step{kv::Fence::kWrites, proof.successor, proof.successor_urls};
     if (view.fence() != kv::Fence::kNone) {
       // The second step of a switchover is up to keelctl.
       if (view.fence() == kv::Fence::kReadsAndWrites || view.replaced_by() == 0)
         return proof.done(true);
-      step = {kv::Fence::kReadsAndWrites, view.replaced_by()};
+      step.fence = kv::Fence::kReadsAndWrites;
+      step.target_id = view.replaced_by();
     }
     node->Propose({.command = Payload::Of(kv::EncodeClusterCommand(step)),
                    .essential = true,

@@ -39,10 +39,15 @@ bool IsMemberKey(const KeyClaim& claim, const node::Membership& members,
   if (listed != nullptr && !listed->key_hash.empty()) return listed->key_hash == key_hash;
   if (!members.FindOwner(key_hash, config).IsNone()) return true;
   const std::vector<net::tls::Voucher> chain = net::tls::ReadVouchers(claim.vouchers);
-  if (chain.empty() || chain.front().key_hash != key_hash) return false;
+  return !chain.empty() && chain.front().key_hash == key_hash &&
+         IsVouchedFor(chain, claim.also_trusted, members, config);
+}
+
+bool IsVouchedFor(const std::vector<net::tls::Voucher>& chain, std::string_view also_trusted,
+                  const node::Membership& members, const raft::Config& config) {
   for (const net::tls::Voucher& voucher : chain) {
     if (!members.FindOwner(voucher.key_hash, config).IsNone()) return true;
-    if (!claim.also_trusted.empty() && voucher.key_hash == claim.also_trusted) return true;
+    if (!also_trusted.empty() && voucher.key_hash == also_trusted) return true;
     if (config.WasRemoved(NodeId(ParseNumber<uint64_t>(voucher.name).value_or(0)))) return false;
   }
   return false;

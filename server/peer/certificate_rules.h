@@ -12,6 +12,7 @@
 
 #include "base/status.h"
 #include "net/tls/context_source.h"
+#include "net/tls/issue.h"
 #include "net/tls/peer_certificate.h"
 #include "server/node/members/membership.h"
 
@@ -53,5 +54,9 @@ struct KeyClaim {
 };
 [[nodiscard]] bool IsMemberKey(const KeyClaim& claim, const node::Membership& members,
                                const raft::Config& config);
+// Returns whether the chain leads to a trusted key before it passes one of a removed member.
+[[nodiscard]] bool IsVouchedFor(const std::vector<net::tls::Voucher>& chain,
+                                std::string_view also_trusted, const node::Membership& members,
+                                const raft::Config& config);
 
 }  // namespace keel::peers

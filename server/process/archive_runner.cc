@@ -10,12 +10,14 @@
 #include "api/keel/console.pb.h"
 #include "base/coding.h"
 #include "base/crypto/crypt.h"
+#include "base/text.h"
 #include "kv/index/archive_records.h"
 #include "server/backup/archive/find.h"
 #include "server/backup/rehearsal/archive_probe.h"
 #include "server/backup/restore/store_rebuild.h"
 #include "server/backup/s3/address.h"
 #include "server/log/log.h"
+#include "server/process/replacement_notices.h"
 #include "server/process/threads/allocator.h"
 
 namespace keel::server {
@@ -104,6 +106,7 @@ class ArchiveRunner::Instance {
   }
   [[nodiscard]] Result<backup::Keys> ChooseKeys() const;
   [[nodiscard]] Status Open();
+  void StartNotices();
   void CheckAccess(uint64_t pause_us);
   [[nodiscard]] Status TryAccess();
   void ReportAccess(const Status& access);
@@ -123,6 +126,7 @@ class ArchiveRunner::Instance {
   std::shared_ptr<backup::ObjectStore> store_;  // the cluster's folder
   std::unique_ptr<Archiver> archiver_;
   std::unique_ptr<Rehearsal> rehearsal_;
+  std::unique_ptr<ReplacementNotices> notices_;
   std::unique_ptr<ArchiveThreads> threads_;
 };
 
@@ -193,7 +197,21 @@ Status ArchiveRunner::Instance::Open() {
       .engine = std::move(engine)});
   threads_->rehearsal.executor()->Post([this] { CheckAccess(kFirstAccessPauseUs); });
   rehearsal_->Start();
+  if (config.has_own_ca()) StartNotices();
   return {};
+}
+
+void ArchiveRunner::Instance::StartNotices() {
+  const Config& config = runner_->config_;
+  notices_ = std::make_unique<ReplacementNotices>(ReplacementNotices::Environment{
+      .clock = runner_->clock_,
+      .executor = threads_->mark.executor(),
+      .node = runner_->node_,
+      .place = place_.get(),
+      .member_key = {config.peer_rules.own.vouchers, config.peer_tls.issued_key},
+      .client_urls = Join(config.advertise_client_urls, ","),
+      .on_replaced = runner_->on_replaced_});
+  notices_->Start();
 }
 
 void ArchiveRunner::Instance::ReportAccess(const Status& access) {
@@ -280,7 +298,9 @@ Status ArchiveRunner::RebuildStore(const node::StoreRebuild& member,
   return built.status();
 }
 
-Status ArchiveRunner::Start(node::Node* node, std::function<bool()> is_replaced) {
+Status ArchiveRunner::Start(node::Node* node, std::function<bool()> is_replaced,
+                            OnReplaced on_replaced) {
+  on_replaced_ = std::move(on_replaced);
   is_replaced_ = std::move(is_replaced);
   KEEL_RETURN_IF_ERROR(LoadKey());
   if (!config_.archive.empty()) {

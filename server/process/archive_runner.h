@@ -20,6 +20,7 @@
 #include "server/backup/rehearsal/rehearsal.h"
 #include "server/config/config.h"
 #include "server/node/node.h"
+#include "server/node/replacement.h"
 #include "server/process/backup_keys.h"
 #include "server/process/threads/role_threads.h"
 
@@ -38,7 +39,9 @@ class ArchiveRunner {
   // soon after `must_stop` has returned true.
   [[nodiscard]] Status RebuildStore(const node::StoreRebuild& member,
                                     const std::function<bool()>& must_stop);
-  [[nodiscard]] Status Start(node::Node* node, std::function<bool()> is_replaced = nullptr);
+  using OnReplaced = std::function<void(const node::ReplacementProof&)>;
+  [[nodiscard]] Status Start(node::Node* node, std::function<bool()> is_replaced = nullptr,
+                             OnReplaced on_replaced = nullptr);
   // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
   // members loses nothing.
   void Flush();
@@ -71,6 +74,7 @@ class ArchiveRunner {
   const BackupKeys* const backup_keys_;
   node::Node* node_ = nullptr;
   std::function<bool()> is_replaced_;  // see NodeArchiveSource
+  OnReplaced on_replaced_;             // see ReplacementNotices
   backup::Keys key_file_;
   bool has_flush_failed_ = false;
   mutable Mutex mutex_;

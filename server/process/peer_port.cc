@@ -154,20 +154,30 @@ void PeerPort::OnReplaced(uint64_t cluster_id, const std::set<uint64_t>& ancesto
   constexpr size_t kSuccessorsMax = 16;
   // If a member was removed meanwhile, a sender that is still trusted repeats its proof.
   const auto still_holds = [this, known = removals_] { return removals_ == known; };
-  const auto done = [this, cluster_id](bool is_fenced) {
+  const node::ReplacementProof proof{cluster_id, ancestors, still_holds};
+  if (successors_.size() > kSuccessorsMax) {
+    successors_.clear();
+    logged_successors_.clear();
+  }
+  successors_[cluster_id] = {.answered_us = environment_.clock->MonotonicUs(),
+                             .is_rejected = proof.IsRejectedIn(*node_->view())};
+  Fence(proof);
+}
+
+void PeerPort::OnNotice(const node::ReplacementProof& proof) {
+  environment_.core->Post([this, proof] { Fence(proof); });
+}
+
+void PeerPort::Fence(node::ReplacementProof proof) {
+  if (proof.IsRejectedIn(*node_->view()) || fences_for_ != 0) return;
+  fences_for_ = proof.successor;
+  proof.done = [this, id = proof.successor](bool is_fenced) {
     fences_for_ = 0;
-    if (!is_fenced || std::exchange(successors_[cluster_id].is_logged, true)) return;
+    if (!is_fenced || !logged_successors_.insert(id).second) return;
     KEEL_LOG(kError, "cluster_replaced")
-        .Word("by", HexNumber(cluster_id))
+        .Word("by", HexNumber(id))
         .Text("reason", "this cluster stops serving: stop its members, and use the new cluster");
   };
-  const node::ReplacementProof proof{cluster_id, ancestors, still_holds, done};
-  if (successors_.size() > kSuccessorsMax) successors_.clear();
-  Successor& successor = successors_[cluster_id];
-  successor.answered_us = environment_.clock->MonotonicUs();
-  successor.is_rejected = proof.IsRejectedIn(*node_->view());
-  if (successor.is_rejected || fences_for_ != 0) return;
-  fences_for_ = cluster_id;
   node::FenceReplacedCluster(node_, environment_.core, proof);
 }
 

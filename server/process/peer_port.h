@@ -24,6 +24,7 @@
 #include "server/config/config.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
+#include "server/node/replacement.h"
 #include "server/peer/peer_transport.h"
 #include "server/process/threads/inbox.h"
 
@@ -67,6 +68,8 @@ class PeerPort {
   void OnMembers(std::shared_ptr<const node::Membership> members,
                  std::shared_ptr<const raft::Config> config);
   void OnRemoved();
+  // Takes a proof from the archive. Any thread may call it.
+  void OnNotice(const node::ReplacementProof& proof);
 
   // Whether the node or another member has reported that the cluster removed this member. Any
   // thread may call it.
@@ -79,7 +82,6 @@ class PeerPort {
   struct Successor {
     uint64_t answered_us = 0;
     bool is_rejected = false;
-    bool is_logged = false;
   };
   [[nodiscard]] const std::map<uint64_t, Successor>& successors() const { return successors_; }
   // Null until Listen() has succeeded.
@@ -89,12 +91,14 @@ class PeerPort {
   [[nodiscard]] std::string DescribeSelf(bool to_member) const;
   void FailAsRemoved(const std::string& reason);
   void OnReplaced(uint64_t cluster_id, const std::set<uint64_t>& ancestors);
+  void Fence(node::ReplacementProof proof);
 
   const Config& config_;
   const Environment environment_;
   std::atomic<bool> is_removed_ = false;
   std::atomic<uint64_t> fences_for_ = 0;  // the successor whose proof is being checked
   std::map<uint64_t, Successor> successors_;
+  std::set<uint64_t> logged_successors_;
   size_t removals_ = 0;  // in the list of members that the transport has
   node::Node* node_ = nullptr;
   std::unique_ptr<node::Bootstrap> bootstrap_;

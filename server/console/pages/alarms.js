@@ -106,7 +106,7 @@ function* problemsOfCluster() {
     yield { level: 'bad', title: t('No leader'), effect: t('Writes and up-to-date reads fail here. Other members may have a leader.'),
       steps: [
         t('Start the members that are down, and check the network between them.'),
-        t('Only if most voters are lost for good, start one survivor with `--force-new-cluster`.'),
+        t('Only if most voters are lost for good, run `keelctl restore --dry-run` on a surviving host.'),
       ] };
   }
   if (cluster.is_standby) {

@@ -252,8 +252,8 @@ export const CHINESE = {
   'Off': '已关闭',
   'One unencrypted file with all keys, leases and users. For regular backups, use keelctl snapshot save.':
     '一个包含所有键、租约和用户的文件，未加密。定期备份请使用 keelctl snapshot save。',
-  'Only if most voters are lost for good, start one survivor with `--force-new-cluster`.':
-    '仅当多数投票成员永久丢失时，才用 `--force-new-cluster` 启动一个幸存的成员。',
+  'Only if most voters are lost for good, run `keelctl restore --dry-run` on a surviving host.':
+    '仅当多数投票成员永久丢失时，才在幸存的主机上运行 `keelctl restore --dry-run`。',
   'Only the first {shown} of {size} are shown.': '共 {size}，仅显示前 {shown}。',
   'Only until the next compaction': '只保留到下次压缩',
   'Only with these labels': '仅限带有这些标签的实例',

@@ -55,9 +55,10 @@ def test_a_start_that_is_killed_at_any_move_loses_nothing(cluster):
     first = cluster.members[0]
     assert first.put("k", "v") and first.has("k", "v")
     kill_all(cluster)
-    # Each start gets one rename further, until the new member runs.
+    # Each start gets one rename further than the last one, until the new member runs.
     for count in range(1, 200):
-        first.start(FORCE, wrapper=["strace", "-f", "-o/dev/null", "-etrace=/^rename", f"-einject=/^rename:signal=KILL:when={count}"])
+        first.runner = ["strace", "-D", "-o/dev/null", "-etrace=/^rename", f"-einject=/^rename:signal=KILL:when={count}"]
+        first.start(FORCE)
         wait_for("it ends or serves", lambda: not first.is_running() or first.is_healthy())
         if first.is_running():
             break

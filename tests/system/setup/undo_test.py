@@ -92,3 +92,40 @@ def test_a_replacement_stays_undone(site):
     assert at(b, "get", "k").startswith("k\nbeside")
     wait_until_a_restore_chooses(b, "intended")
     c.init(fails=f"the cluster {intended} has taken over")
+
+
+def test_the_archive_ends_an_old_cluster_that_never_meets_the_new_one(site):
+    old = a, b, _ = site.start("abc")
+    archive, new, stranger = site.start_archive(a), site["new"], site["stranger"]
+    notice = archive / cluster_of(a) / ".replaced"
+    a.ctl("snapshot", "save", site.folder / "saved", "--plain")
+
+    def restart_old_cluster():
+        for host in old:
+            host.kill()
+        for host in old:
+            host.start()
+
+    # This restore has the credentials for the archive, but no key that the old members trust.
+    stranger.restore(site.folder / "saved", "--replace", "--force")
+    wait_for("the stranger has left a notice", notice.exists, 120)
+    stranger.kill()
+    restart_old_cluster()
+    at(b, "put", "k", "goes on")
+    assert not any("cluster_replaced" in host.log() for host in old)
+    forged = notice.read_text()
+
+    own = cluster_of(b)
+    for host in old:
+        host.kill()
+    new.restore(archive, "--replace", "--force", f"--cluster-id={own}", f"--recovery-key={site.recovery_key(a)}")
+    successor = cluster_of(new)
+    wait_for("the successor has left a notice", lambda: notice.read_text() != forged, 120)
+    restart_old_cluster()
+    wait_for("the old cluster is fenced", lambda: is_fenced(b), 120)
+    b.ctl("switchover", "undo", fails=f"the cluster {successor} runs at https://{new.endpoint}")
+    new.kill()
+    b.ctl("switchover", "undo")
+    restart_old_cluster()
+    at(b, "put", "k", "after the undo")
+    assert "rejected-cluster" not in b.doctor() and not is_fenced(b)

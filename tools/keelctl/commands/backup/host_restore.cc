@@ -223,7 +223,7 @@ class HostRestore {
       return "This is a drill: the new cluster has no archive, and the old one may go on.\n";
     return "The new cluster replaces the old one, and " +
            (archive_.empty() ? "has no archive" : "archives to " + archive_) +
-           ".\nOld members stop only once they reach it at a former address, so switch them off or "
+           ".\nOld members stop only once they reach it or its archive, so switch them off or "
            "let them join.\nA standby cannot follow it: make a new one.\nLet the other hosts join "
            "before applications write, or their writes are on one disk.\n";
   }

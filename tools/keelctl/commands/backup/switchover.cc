@@ -101,10 +101,10 @@ ExitCode RunSwitchoverUndo(CommandContext& context) {
   }
   if (!before.ok()) return context.Fail(before.status());
   if (before->fence() == api::FENCE_NONE) {
-    return context.Fail(ExitCode::kError,
-                        "this cluster is not fenced, so there is nothing to undo here: run the "
-                        "command at the old cluster. If this is the old one, stop the new one, and "
-                        "move its folder out of the archive");
+    return context.Fail(
+        ExitCode::kError,
+        "this cluster is not fenced, so there is nothing to undo here: run the "
+        "command at the old cluster. If it has only just started, repeat the command");
   }
   const std::string sign =
       context.flags().Switch("force") ? "" : FindRunningSuccessor(given, source, *before);

@@ -94,6 +94,9 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
     return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
   KEEL_ASSIGN_OR_RETURN(exchange->lock_, std::move(lock));
   if (exchange->IsCommitted()) KEEL_RETURN_IF_ERROR(exchange->MakeMoves());
+  // A crash just before the commit has left an empty folder, which could pass for the old member.
+  if (const auto plan = ReadExchangePlan(exchange->PlanPath()); !plan.empty())
+    (void)::rmdir(AsideFolder(exchange->directory_, plan).c_str());
   std::filesystem::remove_all(exchange->next(), error);
   if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
   KEEL_ASSIGN_OR_RETURN(const auto names, exchange->files_.List(directory));

@@ -101,10 +101,12 @@ def test_the_archive_ends_an_old_cluster_that_never_meets_the_new_one(site):
     a.ctl("snapshot", "save", site.folder / "saved", "--plain")
 
     def restart_old_cluster():
+        starts = b.log().count("event=started")
         for host in old:
             host.kill()
         for host in old:
             host.start()
+        wait_for("b listens", lambda: b.log().count("event=started") > starts, 120)
 
     # This restore has the credentials for the archive, but no key that the old members trust.
     stranger.restore(site.folder / "saved", "--replace", "--force")

@@ -214,6 +214,15 @@ void Config::Normalize() {
   std::erase_if(members_, [](const Member& m) { return !m.IsVoter() && !m.learns; });
 }
 
+Config Config::WithOnlyVoter(NodeId id) const {
+  Config config = OfVoters({id});
+  config.tombstones_ = tombstones_;
+  for (const Member& member : members_) {
+    if (member.id != id) config.AddTombstone(member.id);
+  }
+  return config;
+}
+
 void Config::AddTombstone(NodeId id) {
   if (WasRemoved(id)) return;
   tombstones_.insert(std::upper_bound(tombstones_.begin(), tombstones_.end(), id), id);

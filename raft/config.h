@@ -119,6 +119,9 @@ class Config {
   // leave get tombstones.
   [[nodiscard]] std::shared_ptr<const Config> LeaveJoint() const;
 
+  // Returns the config in which `id` is the only member, and all others have tombstones.
+  [[nodiscard]] Config WithOnlyVoter(NodeId id) const;
+
   // Encodes the config for its log entry, followed by the driver's own data in `context`.
   [[nodiscard]] std::string Encode(std::string_view context = {}) const;
   struct Decoded {

@@ -17,7 +17,6 @@
 #include "server/log/recovery_log.h"
 #include "server/process/endpoints_file.h"
 #include "server/process/start/first_start.h"
-#include "server/process/start/forced_cluster.h"
 #include "server/storage/disk_space.h"
 
 namespace keel::server {
@@ -139,13 +138,6 @@ Status Member::OpenDirectory() {
                 .on_needs_others = end_systemd_start,
                 .absolute_data_dir = directory_.AbsolutePath()});
   KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare(inbox_));
-  ForcedCluster forced(config_,
-                       {.clock = &clock_,
-                        .disk = directory_.disk(),
-                        .inbox = inbox_,
-                        .encryption_key = keys.key,
-                        .check_is_lost = std::bind_front(&PeerPort::PrepareToForce, peers_.get())});
-  KEEL_RETURN_IF_ERROR(forced.ReplaceMember());
   KEEL_ASSIGN_OR_RETURN(const bool is_made, directory_.IsMade());
   NodeId new_id(DrawRandom());
   if (!is_made && config_.joins) {
@@ -160,7 +152,6 @@ Status Member::OpenDirectory() {
   if (became.code() == Code::kFailedPrecondition) directory_.EraseIfNew();
   needs_operator_ = !became.ok() && first_start.needs_operator();
   KEEL_RETURN_IF_ERROR(became);
-  KEEL_RETURN_IF_ERROR(forced.Finish(directory_.member_files()));
   KEEL_RETURN_IF_ERROR(directory_.StartEncryption(keys, inbox_));
   if (!config_.has_own_ca()) return {};
   return backup_keys_.Load({directory_.disk(), config_.data_dir, keys.key});
@@ -188,6 +179,8 @@ Status Member::OpenNode() {
     if (notice.kind == raft::NoticeKind::kRemoved) return port->OnRemoved();
     LogNotice(notice);
   };
+  environment.check_cluster_is_lost =
+      std::bind_front(&PeerPort::PrepareToForce, peers_.get(), directory_.member_files()->record());
   environment.rebuild_store = [this](const node::StoreRebuild& member) {
     return archive_.RebuildStore(member, std::bind_front(&Inbox::HasEvents, inbox_));
   };

@@ -53,6 +53,7 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   std::random_device device;
   for (uint64_t& half : options.key_cache_secret) half = uint64_t{device()} << 32 | device();
   options.reconfig = {.strict = config.strict_reconfig, .learners_max = config.learners_max};
+  options.force_new_cluster = config.repairs.force_new_cluster;
   options.void_entry = config.repairs.void_entry;
   options.slow_apply_ms = config.slow_apply_ms;
   options.log_kept_bytes_max = config.log_kept_bytes;

@@ -27,6 +27,8 @@ struct NodeEnvironment {
   std::shared_ptr<ApplyMarker> apply_marker;  // may be null
   // Node::Open() calls this before it changes the log. May be null.
   std::function<void(const wal::RecoveryReport&)> on_log_read;
+  // Node::Open() calls this before it forces a new cluster. An error refuses that. May be null.
+  std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
   // Node::Open() calls this if the store must come from the archive. May be null.
   std::function<Status(const StoreRebuild&)> rebuild_store;
   // Called on a leader's node role. Returns whether a rebuild is likely to succeed. May be null.

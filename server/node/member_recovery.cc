@@ -55,6 +55,12 @@ class MemberRecovery {
   [[nodiscard]] Status BeginLog(std::optional<wal::Position> reset_to);
   [[nodiscard]] Status RestoreCore();
   [[nodiscard]] Status RestoreVoided();
+  [[nodiscard]] Status DecideToForce();
+  [[nodiscard]] Status ForceNewCluster(const ConfigAndMembers& at_base);
+  [[nodiscard]] Status CheckForceNewCluster(const raft::InitialState& restored) const;
+  [[nodiscard]] Status CheckClusterIsLost(const ConfigAndMembers& cluster);
+  [[nodiscard]] Membership NewestMembership(const ConfigAndMembers& at_base) const;
+  [[nodiscard]] Membership OnlySelf(const ConfigAndMembers& at_base) const;
 
   const RecoverySources& sources_;
   const NodeOptions& options_;
@@ -63,10 +69,12 @@ class MemberRecovery {
   wal::Recovered recovered_;
   std::unique_ptr<LogReader> reader_;
   bool has_stand_in_ = false;
+  bool must_force_ = false;
 };
 
 Status MemberRecovery::Run() {
   member_->log.vote = files_->TakeVoteFile();
+  KEEL_RETURN_IF_ERROR(DecideToForce());
   // The state may be opening in the background, so the log comes first.
   KEEL_RETURN_IF_ERROR(ReadLogFiles({}));
   KEEL_RETURN_IF_ERROR(OpenState());
@@ -131,7 +139,8 @@ Status MemberRecovery::BeginLog(std::optional<wal::Position> reset_to) {
 Status MemberRecovery::OpenState() {
   Status opened = OpenMachine(sources_.states->OpenActive());
   // Without its state, a member cannot tell whether it has applied the entry to be voided.
-  const bool needs_own_store = options_.void_entry.has_value();
+  const bool needs_own_store = must_force_ || files_->record().phase == MemberPhase::kForced ||
+                               options_.void_entry.has_value();
   member_->can_rebuild = sources_.rebuild_store != nullptr && !needs_own_store;
   if (MustRebuildStore(opened)) {
     KEEL_RETURN_IF_ERROR(RebuildStore());
@@ -239,6 +248,9 @@ Status MemberRecovery::RestoreCore() {
                     "/member is damaged: replace this member (keelctl member replace)");
   }
   KEEL_RETURN_IF_ERROR(BeginLog(reset_to));
+  KEEL_RETURN_IF_ERROR(ForceNewCluster(members));
+  // After a crash before this line, the next start finds the member alone, and changes nothing.
+  if (must_force_) KEEL_RETURN_IF_ERROR(files_->SaveForceMark({}));
   member_->core = reader_->Finish(members.config);
   const wal::VoteRecord& vote = member_->log.vote->record();
   member_->core.vote = {.term = vote.term, .candidate = vote.vote};
@@ -259,11 +271,120 @@ Status MemberRecovery::RestoreVoided() {
                                  reader_->configs().contains(entry->index));
 }
 
+// Flags stay in files and charts, so only the first start with --force-new-cluster counts. For a
+// member that has just joined or was restored, the flag is left from an earlier disaster.
+Status MemberRecovery::DecideToForce() {
+  if (!options_.force_new_cluster) return files_->RemoveForceMark();
+  KEEL_ASSIGN_OR_RETURN(const bool is_used, files_->ReadForceMark());
+  if (is_used) return {};
+  const wal::VoteRecord& vote = member_->log.vote->record();
+  must_force_ = vote.has_log && vote.term > Term();
+  return must_force_ ? Status() : files_->SaveForceMark({});
+}
+
+// The member's record is saved first, atomically: a crash before that changes nothing, and after it
+// the next start continues here. The new cluster id, which comes last, makes the old members refuse
+// this one; otherwise their leader could overwrite its log.
+//
+// The entry that makes this member the only voter is appended to the whole log. Entries that it
+// does not know to be committed may have been acknowledged to a client, so they are kept.
+Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
+  MemberRecord record = files_->record();
+  const bool has_begun = record.phase == MemberPhase::kForced;
+  const wal::VoteRecord& vote = member_->log.vote->record();
+  if (!has_begun && !must_force_) return {};
+  const NodeId self = options_.raft.id;
+  const raft::InitialState restored = reader_->Finish(at_base.config);
+  const raft::Config& config = restored.configs().current();
+  const bool is_alone = config.members().size() == 1 && config.IsVoter(self) && !config.IsJoint();
+  if (!has_begun) {
+    KEEL_RETURN_IF_ERROR(CheckForceNewCluster(restored));
+    if (is_alone) return {};
+    KEEL_RETURN_IF_ERROR(
+        CheckClusterIsLost({std::make_shared<raft::Config>(config), NewestMembership(at_base)}));
+    record.phase = MemberPhase::kForced;
+    KEEL_RETURN_IF_ERROR(files_->Save(record));
+  }
+  if (!is_alone) {
+    const std::string payload = config.WithOnlyVoter(self).Encode(OnlySelf(at_base).Encode());
+    const wal::EntryView entry{.term = vote.term,
+                               .index = restored.log().last().index.Next(),
+                               .kind = static_cast<uint8_t>(raft::EntryKind::kConfig),
+                               .payload = payload};
+    KEEL_RETURN_IF_ERROR(member_->log.log->Append({&entry, 1}));
+    member_->log.log->DetachThread();
+    KEEL_RETURN_IF_ERROR(reader_->OnEntry(entry));
+  }
+  record.phase = MemberPhase::kMember;
+  record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, options_.raft.boot));
+  return files_->Save(record);
+}
+
+Status MemberRecovery::CheckForceNewCluster(const raft::InitialState& restored) const {
+  const std::string refusal = "--force-new-cluster: ";
+  const std::string instead =
+      ": start the new cluster from another member's directory, or from a backup (keelctl snapshot "
+      "restore)";
+  if (restored.configs().current().Find(options_.raft.id) == nullptr) {
+    return FailedPrecondition(refusal + "this member was removed, or never took part" + instead);
+  }
+  if (member_->log.vote->record().is_damaged) {
+    return FailedPrecondition(
+        refusal + "this member's log is damaged and may lack entries that it has " +
+        "acknowledged" + instead +
+        ". To go on without these entries, save the rest with keelctl snapshot save "
+        "--accept-damage, and restore it (docs/reference/recovery.md, A damaged log)");
+  }
+  if (member_->machine->store().state().applied < restored.log().base().index) {
+    return FailedPrecondition(refusal + "this member's state is lost or incomplete" + instead);
+  }
+  return {};
+}
+
+// A refusal is recorded. Otherwise a service manager would repeat the start until the other members
+// happen to be out of reach.
+Status MemberRecovery::CheckClusterIsLost(const ConfigAndMembers& cluster) {
+  if (!sources_.check_cluster_is_lost) return {};
+  const Status lost = sources_.check_cluster_is_lost(cluster);
+  if (lost.ok()) return {};
+  KEEL_RETURN_IF_ERROR(files_->SaveForceMark(lost));
+  const Result<bool> explained = files_->ReadForceMark();
+  return explained.ok() ? lost : explained.status();
+}
+
+Membership MemberRecovery::NewestMembership(const ConfigAndMembers& at_base) const {
+  Membership membership = at_base.membership.value_or(Membership());
+  for (const auto& [index, entry] : reader_->configs()) {
+    ConfigAndMembers decoded = DecodeConfigEntry(entry.payload.view());
+    if (decoded.membership.has_value()) membership = *std::move(decoded.membership);
+  }
+  return membership;
+}
+
+Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
+  const NodeId self = options_.raft.id;
+  const Membership membership = NewestMembership(at_base);
+  const MemberInfo* info = membership.Find(self);
+  MemberInfo voter = info == nullptr ? MemberInfo{.id = self} : *info;
+  voter.is_read_replica = false;
+  std::set<uint64_t> replaced = membership.replaced();
+  std::set<uint64_t> ancestors = membership.ancestors();
+  if (const uint64_t old_id = files_->record().cluster_id; old_id != 0) {
+    replaced.insert(old_id);
+    ancestors.insert(old_id);
+  }
+  Membership alone({voter}, membership.version());
+  alone.set_replaced(std::move(replaced));
+  alone.set_ancestors(std::move(ancestors));
+  return alone;
+}
+
 }  // namespace
 
 Result<RecoveredMember> RecoverMember(NodeOptions options, const RecoverySources& sources,
                                       std::unique_ptr<MemberFiles> files) {
-  KEEL_CHECK(files->record().phase == MemberPhase::kMember)
+  const MemberPhase phase = files->record().phase;
+  KEEL_CHECK(phase == MemberPhase::kMember || phase == MemberPhase::kForced)
       << "only a member whose bootstrap is finished can be recovered";
   options = WithIdentity(std::move(options), *files);
   if (const std::string wrong = options.raft.Validate(); !wrong.empty()) {

@@ -2,8 +2,8 @@
 // starts with.
 //
 // Recovery also makes the files agree with each other: it marks a log that has lost entries as
-// damaged, resets a log that is behind the state, and has a store that no peer can replace rebuilt
-// from the archive. All of that is durable before the member sends
+// damaged, resets a log that is behind the state, has a store that no peer can replace rebuilt from
+// the archive, and carries out --force-new-cluster. All of that is durable before the member sends
 // a message. It blocks the calling thread, before any role runs.
 #pragma once
 
@@ -64,11 +64,13 @@ struct RecoverySources {
   const ApplyMarker* apply_marker = nullptr;  // may be null
   // Called before the log is changed. May be null.
   std::function<void(const wal::RecoveryReport&)> on_log_read;
+  // Called with the newest config before a new cluster is forced. May be null.
+  std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
   // Makes a store active that the log continues, or changes nothing. May be null.
   std::function<Status(const StoreRebuild&)> rebuild_store;
 };
 
-// The member's phase must be kMember.
+// The member's phase must be kMember or kForced.
 [[nodiscard]] Result<RecoveredMember> RecoverMember(NodeOptions options,
                                                     const RecoverySources& sources,
                                                     std::unique_ptr<MemberFiles> files);

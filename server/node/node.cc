@@ -29,6 +29,7 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
                                 .states = environment.states,
                                 .apply_marker = environment.apply_marker.get(),
                                 .on_log_read = environment.on_log_read,
+                                .check_cluster_is_lost = environment.check_cluster_is_lost,
                                 .rebuild_store = environment.rebuild_store};
   KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
                         RecoverMember(std::move(options), sources, std::move(files)));

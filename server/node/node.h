@@ -46,8 +46,8 @@ class Node final : public TransportSink {
  public:
   using Environment = NodeEnvironment;
 
-  // Restores the node from its files. Blocks the calling thread. The member's phase must be
-  // kMember.
+  // Restores the node from its files. Blocks the calling thread. The member's phase must be kMember
+  // or kForced.
   [[nodiscard]] static Result<std::unique_ptr<Node>> Open(NodeOptions options,
                                                           Environment environment,
                                                           std::unique_ptr<MemberFiles> files);

@@ -44,6 +44,9 @@ struct NodeOptions {
 
   // ---- members ----
   ReconfigRules reconfig;
+  // Turn this member into the only voter of a new cluster, with all its data. Of several starts in
+  // a row with this option, only the first one does that.
+  bool force_new_cluster = false;
 
   // ---- the log ----
   uint64_t segment_bytes = uint64_t{64} << 20;

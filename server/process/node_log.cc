@@ -15,6 +15,18 @@ namespace keel::server {
 
 void LogOpenNode(const Config& config, const node::MemberRecord& record,
                  const node::NodeStatus& status) {
+  if (status.cluster_id != record.cluster_id) {
+    KEEL_LOG(kWarning, "new_cluster")
+        .Id("cluster", status.cluster_id)
+        .Id("previous", record.cluster_id)
+        .Text("reason", "--force-new-cluster has removed all other members");
+  } else if (config.repairs.force_new_cluster) {
+    KEEL_LOG(kWarning, "flag_note")
+        .Text("note",
+              "--force-new-cluster has changed nothing, because the last start had it too, or this "
+              "member is new or the only one. If the majority is lost again, delete " +
+                  config.data_dir + "/forced and restart");
+  }
   LogDamagedMember(status);
   if (config.repairs.void_entry.has_value() &&
       std::ranges::count(record.voided, *config.repairs.void_entry) == 0) {

@@ -14,7 +14,7 @@
 
 namespace keel::server {
 
-// Logs what opening the node has found. `record` is from before that. Any thread may
+// Logs what opening the node has changed or found. `record` is from before that. Any thread may
 // call it.
 void LogOpenNode(const Config& config, const node::MemberRecord& record,
                  const node::NodeStatus& status);

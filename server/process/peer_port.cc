@@ -105,6 +105,7 @@ Status PeerPort::PrepareToForce(const node::MemberRecord& record,
 void PeerPort::Join(node::MemberRecord record, raft::BootId boot,
                     std::function<std::string()> encode_report) {
   RunOn(environment_.core, [&] {
+    record.cluster_id = node_->cluster_id();  // --force-new-cluster changes it when the node opens
     description_ = node::DescribeMember(record, MemberInfoOf(config_), config_.program_version);
     encode_report_ = std::move(encode_report);
     transport_->Join({.member = record.member,

@@ -32,6 +32,15 @@ bool IsTrustedBy(const node::Node& node, const std::vector<net::tls::Voucher>& s
   return peers::IsVouchedFor(signers, sealed.signer_hash(), *status.membership, *status.config);
 }
 
+// --force-new-cluster may have run on a copy of a disk, while the old cluster lives.
+bool WasRestored(const node::Node& node) {
+  const auto catalogue = backup::DecodeCatalogue(node.view()->archive()->catalogue());
+  if (!catalogue.ok() || catalogue->ancestors.empty()) return false;
+  // A restore leaves the id open for the archiver. A forced cluster begins with the old one's.
+  const bool is_own = catalogue->cluster_id == 0 || catalogue->cluster_id == node.cluster_id();
+  return is_own && catalogue->ancestors.back().restored_ms != 0;
+}
+
 }  // namespace
 
 Result<std::string> SignNotice(uint64_t old_id, const node::ReplacementProof& proof,
@@ -81,7 +90,8 @@ void ReplacementNotices::Poll() {
     own->proof.still_holds = [node, signers = own->signers] { return IsTrustedBy(*node, signers); };
     environment_.on_replaced(own->proof);
   }
-  if (!has_left_notices_) has_left_notices_ = LeaveNotices(*status.membership).ok();
+  if (!has_left_notices_ && WasRestored(*node))
+    has_left_notices_ = LeaveNotices(*status.membership).ok();
 }
 
 Result<std::optional<SignedNotice>> ReplacementNotices::ReadNoticeFor(uint64_t cluster_id) const {

@@ -1,9 +1,9 @@
 // Ends old clusters through the archive, for which they need no way to their successor
 // (docs/design/cluster_setup.md).
 //
-// The leader of a cluster with its own CA leaves a signed notice in the folder of each cluster that
-// it has replaced, and looks for such a notice in its own folder. The work blocks `executor`, which
-// must be stopped before this object is destroyed.
+// The leader of a restored cluster with its own CA leaves a signed notice in the folder of each
+// cluster that it has replaced, and looks for such a notice in its own folder. The work blocks
+// `executor`, which must be stopped before this object is destroyed.
 #pragma once
 
 #include <cstdint>

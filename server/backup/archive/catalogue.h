@@ -105,10 +105,10 @@ struct Timeline {
   uint64_t last_serial = 0;  // of its last record in this history
 };
 
-// A cluster from which another one was restored.
+// A cluster from which another one was restored or forced.
 struct Ancestor {
   uint64_t cluster_id = 0;
-  Revision revision;         // that was restored
+  Revision revision;         // that was restored; none if it was forced
   uint64_t restored_ms = 0;  // by the wall clock; 0: unknown
 };
 
@@ -188,7 +188,7 @@ struct Catalogue {
   [[nodiscard]] uint64_t CountSegments() const;
   [[nodiscard]] uint64_t SizeBytes() const;
 
-  // Returns the catalogue of a cluster that a restore makes from this one.
+  // Returns the catalogue of a cluster that a restore or --force-new-cluster makes from this one.
   [[nodiscard]] Catalogue OfSuccessor() const;
 };
 

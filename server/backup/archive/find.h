@@ -55,7 +55,7 @@ struct Head {
 // remaining ones has replaced.
 [[nodiscard]] std::vector<Head> CurrentHeads(const std::vector<Head>& heads);
 
-// Lets a restored cluster replace the heads of its family. Returns their highest
+// Lets a restored or forced cluster replace the heads of its family. Returns their highest
 // revision.
 Revision ReplaceFamily(const std::vector<Head>& heads, Catalogue* successor);
 

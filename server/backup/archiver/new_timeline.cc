@@ -55,7 +55,7 @@ Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) 
   return timeline.folder == nullptr ? Status() : Adopt(timeline, catalogue);
 }
 
-// A snapshot or a surviving disk does not know how far its cluster has got.
+// A snapshot, or the survivor of --force-new-cluster, does not know how far its cluster has got.
 // But nobody has chosen to give up another restore of it, or a cluster that has run beside this
 // one.
 Status ReplaceAncestors(const NewTimeline& timeline, Catalogue* catalogue) {

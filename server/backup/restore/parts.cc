@@ -77,7 +77,7 @@ Revision RevisionOfClock(const Clock& clock) {
 
 // `known` is the highest revision that clients are known to have seen.
 Revision FirstRevision(const RestoreOptions& options, Revision known) {
-  if (!options.is_alone || options.bump_revision == 0) return known + options.bump_revision;
+  if (!options.is_alone) return known + options.bump_revision;
   const Revision now = RevisionOfClock(*options.clock);
   // Otherwise a clock is wrong, or the cluster has outrun it. The sum leaves room for the writes
   // that the backup lacks, and still grows from one restore to the next.

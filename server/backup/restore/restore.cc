@@ -10,6 +10,15 @@
 
 namespace keel::restore {
 
+namespace {
+
+node::MemberRecord ReadRecordIn(const std::string& data_dir) {
+  return node::DecodeMemberRecord(ReadFile(data_dir + "/member").value_or(""))
+      .value_or(node::MemberRecord());
+}
+
+}  // namespace
+
 Result<Restored> Restore(const RestoreOptions& options) {
   KEEL_RETURN_IF_ERROR(CheckInitialCluster(options));
   KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open({.files = options.files,
@@ -31,9 +40,10 @@ Status CreateEmpty(const RestoreOptions& options) {
   return site.Complete();
 }
 
-node::MemberRecord ReadMemberRecord(const std::string& data_dir) {
-  return node::DecodeMemberRecord(ReadFile(data_dir + "/member").value_or(""))
-      .value_or(node::MemberRecord());
+uint64_t ReadClusterId(const std::string& data_dir) { return ReadRecordIn(data_dir).cluster_id; }
+
+std::string ReadClusterToken(const std::string& data_dir) {
+  return ReadRecordIn(data_dir).cluster_token;
 }
 
 }  // namespace keel::restore

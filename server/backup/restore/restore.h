@@ -24,7 +24,6 @@
 #include "server/backup/snapshot_reader.h"
 #include "server/node/members/cluster_version.h"
 #include "server/node/members/membership.h"
-#include "server/node/storage/member_files.h"
 #include "server/storage/encryption/key_ring.h"
 
 namespace keel::restore {
@@ -52,7 +51,7 @@ struct RestoreOptions {
   // False: as with etcd, each member is restored alike, and gets the same ids and revisions.
   bool is_alone = false;
   NodeId own_id = {};  // for a member that is alone and has drawn its id already
-  uint64_t bump_revision = 1'000'000'000;  // for a member that is alone, only 0 has an effect
+  uint64_t bump_revision = 1'000'000'000;
   bool mark_compacted = true;
   bool is_read_only = false;
   uint64_t skipped_ids = 0;  // is added to the counter of each table
@@ -118,7 +117,9 @@ struct Restored {
 
 // Creates the directory of a new cluster without any data. The token must be unique.
 Status CreateEmpty(const RestoreOptions& options);
-// Returns the record of the member in this directory, which may be running, or an empty one.
-[[nodiscard]] node::MemberRecord ReadMemberRecord(const std::string& data_dir);
+// Returns the cluster of the member in this directory, which may be running; 0 if it is unknown.
+[[nodiscard]] uint64_t ReadClusterId(const std::string& data_dir);
+// The same for its token; empty if it is unknown.
+[[nodiscard]] std::string ReadClusterToken(const std::string& data_dir);
 
 }  // namespace keel::restore

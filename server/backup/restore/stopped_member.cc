@@ -324,7 +324,6 @@ class DirectoryReader {
         newest = slot;
     }
     if (!newest.has_value()) return DataLoss("its file \"vote\" is damaged");
-    member_.has_run = newest->record.has_log && newest->record.term > Term();
     if (newest->record.has_log && !has_log_) return DataLoss("its log is lost");
     if (newest->record.is_damaged) return DataLoss("its log is damaged, and has lost entries");
     return {};

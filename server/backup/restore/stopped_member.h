@@ -33,7 +33,6 @@ struct StoppedMember {
   uint64_t cluster_id = 0;         // 0: unknown
   NodeId id;                       // none: unknown
   bool is_running = false;         // then the other fields have only what the file `member` says
-  bool has_run = false;            // false: it is new, or was restored and never started
   raft::Position last;             // the last entry that the member has, committed or not
   raft::Log log;                   // has only the terms of the entries
   node::ConfigAndMembers cluster;  // its newest config

@@ -136,7 +136,7 @@ std::optional<MemberRecord> DecodeMemberRecord(std::string_view bytes) {
     return std::nullopt;
   }
   if (phase < static_cast<uint8_t>(MemberPhase::kNew) ||
-      phase > static_cast<uint8_t>(MemberPhase::kMember)) {
+      phase > static_cast<uint8_t>(MemberPhase::kForced)) {
     return std::nullopt;
   }
   record.member = NodeId(member);
@@ -253,9 +253,8 @@ Status MemberFiles::CheckUnfinished() {
         "runs, remove what is in the directory and restore again");
   }
   if (files_->Exists(PathOf("next/exchange")).value_or(false)) {
-    return FailedPrecondition(
-        options_.directory +
-        " is in the middle of a restore, a join or --force-new-cluster: repeat that command");
+    return FailedPrecondition(options_.directory +
+                              " is in the middle of a restore or a join: repeat that command");
   }
   const auto foreign = std::find_if_not(names.begin(), names.end(), IsPartOfUnfinished);
   if (foreign != names.end()) return refuse(*foreign + " and no VERSION");

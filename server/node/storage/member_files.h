@@ -43,6 +43,9 @@ enum class MemberPhase : uint8_t {
   kNew = 1,       // the member has no cluster and has never voted
   kPrepared = 2,  // static bootstrap: the member has agreed on all ids, and has never voted
   kMember = 3,    // the member runs, as an initial member or as one that joined later
+  // The start with --force-new-cluster has begun: before the member runs, it becomes the only voter
+  // of a new cluster.
+  kForced = 4,
 };
 
 struct MemberRecord {

@@ -85,23 +85,6 @@ Status SimMember::InstallAsJoiner() {
   return files->Save(record);
 }
 
-Status SimMember::InstallAsSuccessor(const std::string& key_hash) {
-  states_.Wipe();
-  KEEL_RETURN_IF_ERROR(RemoveTree(&files_, kDirectory));
-  KEEL_ASSIGN_OR_RETURN(
-      const auto files,
-      node::MemberFiles::Open(
-          &files_, {.directory = kDirectory, .cluster_token = "simulated", .random = id_.value()}));
-  node::Membership alone({{.id = id_, .name = "successor", .key_hash = key_hash}});
-  alone.set_replaced({kClusterId});
-  alone.set_ancestors({kClusterId});
-  node::MemberRecord record = files->record();
-  record.phase = node::MemberPhase::kMember;
-  record.cluster_id = kClusterId + 1;
-  record.config = raft::Config::OfVoters({id_}).Encode(alone.Encode());
-  return files->Save(record);
-}
-
 Status SimMember::Start() {
   ++starts_;
   failure_ = Status();
@@ -149,6 +132,7 @@ Status SimMember::OpenNode() {
   if (options_.on_environment) options_.on_environment(this, &environment);
   node_options.directory = kDirectory;
   node_options.program_version = program_version_;
+  node_options.force_new_cluster = forces_new_cluster_;
   node_options.void_entry = void_entry_;
   node_options.seed = prng_.Next();
   KEEL_ASSIGN_OR_RETURN(node_,

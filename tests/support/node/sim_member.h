@@ -53,10 +53,10 @@ class SimMember {
   Status Install(const raft::Config& config, const node::Membership& membership);
   // Creates the directory of a member that has not received a config yet.
   Status InstallAsJoiner();
-  // Makes the stopped member the only one of an empty cluster that has replaced its old one.
-  Status InstallAsSuccessor(const std::string& key_hash);
 
   Status Start();
+  // Sets node::NodeOptions::force_new_cluster for all later starts.
+  void SetForcesNewCluster(bool forces) { forces_new_cluster_ = forces; }
   // Sets node::NodeOptions::void_entry for all later starts.
   void SetVoidEntry(std::optional<raft::Position> entry) { void_entry_ = entry; }
   // Sets the program version for all later starts.
@@ -120,6 +120,7 @@ class SimMember {
   std::unique_ptr<node::LevelEngineStorage> level_states_;
   NodeId id_;
   bool is_paused_ = false;
+  bool forces_new_cluster_ = false;
   std::optional<raft::Position> void_entry_;
   node::ProgramVersion program_version_;
   Tune tune_;

@@ -123,7 +123,7 @@ def test_the_only_member_goes_on_without_a_lost_entry_if_the_operator_accepts_th
     shutil.rmtree(member.data_dir / "kv")
     path = flip(member, "lost")
     refusal = start_refused(member, "--force-new-cluster")
-    assert "its log is damaged at offset" in refusal and str(path) in refusal
+    assert f"event=log_entries_lost path={path} offset=" in refusal
     assert "--accept-damage" in refusal
     member.start()
     wait_for_line(member, "no leader can be elected without it")

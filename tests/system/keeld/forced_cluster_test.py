@@ -32,7 +32,7 @@ def header_of(member):
     return json.loads(member.cluster.etcdctl("get", "k", "-w=json", endpoints=[member]).stdout)["header"]
 
 
-def test_the_member_keeps_its_id_its_revisions_and_its_old_files(cluster):
+def test_the_member_keeps_its_id_and_its_revisions(cluster):
     first = cluster.members[0]
     assert first.put("k", "old") and first.put("k", "new")
     before = header_of(first)
@@ -43,27 +43,6 @@ def test_the_member_keeps_its_id_its_revisions_and_its_old_files(cluster):
     assert (after["member_id"], after["revision"]) == (before["member_id"], before["revision"])
     assert after["cluster_id"] != before["cluster_id"]
     assert cluster.etcdctl("get", "k", f"--rev={before['revision'] - 1}", endpoints=[first]).stdout == "k\nold\n"
-    first.kill()
-    shutil.rmtree(first.data_dir)
-    next(cluster.directory.glob("n1.before-*")).rename(first.data_dir)
-    cluster.start()
-    assert header_of(first)["cluster_id"] == before["cluster_id"] and first.has("k", "new")
-
-
-@pytest.mark.usefixtures("root")
-def test_a_start_that_is_killed_at_any_move_loses_nothing(cluster):
-    first = cluster.members[0]
-    assert first.put("k", "v") and first.has("k", "v")
-    kill_all(cluster)
-    # Each start gets one rename further than the last one, until the new member runs.
-    for count in range(1, 200):
-        first.runner = ["strace", "-D", "-o/dev/null", "-etrace=/^rename", f"-einject=/^rename:signal=KILL:when={count}"]
-        first.start(FORCE)
-        wait_for("it ends or serves", lambda: not first.is_running() or first.is_healthy())
-        if first.is_running():
-            break
-    assert count > 5 and first.has("k", "v") and first.put("k", "alone")
-    assert len(list(cluster.directory.glob("n1.before-*"))) == 1
 
 
 def test_it_is_refused_while_a_majority_answers_and_stays_refused(cluster):

@@ -185,7 +185,7 @@ def test_a_restore_that_is_killed_at_any_move_loses_nothing(site):
     moves = [line for line in (site.folder / "calls").read_text().splitlines() if line.startswith("rename")]
     first = next(number for number, line in enumerate(moves, 1) if "exchange" in line)
     last = next(number for number, line in enumerate(moves, 1) if re.search(r'next/keeld.flags", [^"]*"[^"]*/a/keeld.flags', line))
-    for number in range(first, last + 1, 2):
+    for number in (first + 1, *range(first, last + 1, 2)):
         assert restore_under_strace("-e", f"inject=/^rename:signal=KILL:when={number}") != 0
         a.restore("--replace")
         assert value_of(a, "k") == "v" and set_aside(a).count("data.before") == 1, moves[number - 1]

@@ -131,3 +131,19 @@ def test_the_archive_ends_an_old_cluster_that_never_meets_the_new_one(site):
     restart_old_cluster()
     at(b, "put", "k", "after the undo")
     assert "rejected-cluster" not in b.doctor() and not is_fenced(b)
+
+
+def test_a_forced_copy_of_a_member_leaves_no_notice_for_the_living_cluster(site):
+    a, b = site.start("ab")
+    archive = site.start_archive(a)
+    old = cluster_of(a)
+    for host in (a, b):
+        host.kill()
+    with open(a.folder / "keeld.flags", "a", encoding="utf-8") as flags:
+        flags.write("--force-new-cluster\n")
+    # A leader decides about its notices right after its election, long before it has archived a write.
+    for value in ("first", "second"):
+        a.kill()
+        a.init()
+        site.wait_until_archived(a, json.loads(at(a, "put", "k", value, "-w=json"))["header"]["revision"])
+    assert cluster_of(a) != old and not (archive / old / ".replaced").exists()

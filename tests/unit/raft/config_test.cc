@@ -133,9 +133,7 @@ TEST(Config, NumbersOfMembersAndTombstonesAreLimited) {
   std::vector<NodeId> ids;
   uint64_t id = 1;
   while (id < Config::kTombstonesMax - 10) ids.emplace_back(id++);
-  std::vector<ConfigOp> removals;
-  for (size_t i = 1; i < ids.size(); ++i) removals.push_back(Op(Kind::kRemove, ids[i].value()));
-  config = *Change(Config::OfVoters(ids), removals).config->LeaveJoint();
+  config = Config::OfVoters(ids).WithOnlyVoter(NodeId(1));
   Config::Change change;
   for (; id < 2 * Config::kTombstonesMax; ++id) {
     change = Change(config, {Op(Kind::kAddLearner, id)});

@@ -123,7 +123,7 @@ Host::~Host() {
 
 // Each new cluster has a token of its own.
 bool Host::IsStagedForData() const {
-  const std::string token = restore::ReadMemberRecord(data_dir_).cluster_token;
+  const std::string token = restore::ReadClusterToken(data_dir_);
   return HasData() && !token.empty() &&
          std::ranges::count(Split(ReadFile(PathOf(kStagedFlagsFile)).value_or(""), '\n'),
                             "--initial-cluster-token=" + token) > 0;

@@ -7,7 +7,7 @@
 #include "base/fs/read_file.h"
 #include "base/numbers.h"
 #include "base/text.h"
-#include "server/backup/restore/restore.h"
+#include "server/node/storage/member_files.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -17,7 +17,8 @@ RestoreNote RestoreNote::Read(const std::string& directory, const std::string& d
   const std::vector<std::string> lines =
       Split(ReadFile(directory + "/restored").value_or(""), '\n');
   if (lines.size() < 5) return {};
-  const bool has_archive = !restore::ReadMemberRecord(data_dir).archive.empty();
+  const auto record = node::DecodeMemberRecord(ReadFile(data_dir + "/member").value_or(""));
+  const bool has_archive = record.has_value() && !record->archive.empty();
   const bool has_grown =
       ReadFile(data_dir + "/endpoints").value_or("").find(',') != std::string::npos;
   return {.is_drill = lines[0] == "drill" && !has_archive,

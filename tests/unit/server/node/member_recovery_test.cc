@@ -49,5 +49,27 @@ TEST(MemberRecovery, AStopMarkCountsOnceAndOnlyIfTheStateHasReachedIt) {
   EXPECT_FALSE(directory.Recover().value().has_kept_state);
 }
 
+TEST(MemberRecovery, AForcedClusterHasANewIdAndOneVoterAfterTheOldLog) {
+  BootstrappedDirectory directory;
+  VoteAndAppend(&directory);
+  const node::RecoveredMember member = directory.Recover({.force_new_cluster = true}).value();
+  EXPECT_NE(member.cluster_id, BootstrappedDirectory::kClusterId);
+  EXPECT_EQ(member.core.configs().current().VoterCount(), 1u);
+  EXPECT_TRUE(member.configs.contains(Index(2)));
+}
+
+TEST(MemberRecovery, AMemberThatBeganWithTheFlagIsForcedOnlyAfterAStartWithoutIt) {
+  BootstrappedDirectory directory;
+  const auto start = [&directory](bool forces) {
+    return directory.Recover({.force_new_cluster = forces}).value().cluster_id;
+  };
+  // A restore saves a term, although the member has never run.
+  ASSERT_TRUE(directory.OpenFiles()->SaveTerm(Term(1)).ok());
+  for (const bool forces : {true, true, false}) {
+    EXPECT_EQ(start(forces), BootstrappedDirectory::kClusterId);
+  }
+  EXPECT_NE(start(true), BootstrappedDirectory::kClusterId);
+}
+
 }  // namespace
 }  // namespace keel::node_test

@@ -131,6 +131,17 @@ TEST(NodeLog, LogsAndCountsANewLeaderOnce) {
             std::string::npos);
 }
 
+TEST(NodeLog, SaysWhetherForcingANewClusterHasChangedAnything) {
+  const LoggedEvents events;
+  Config config;
+  config.repairs.force_new_cluster = true;
+  LogOpenNode(config, {.cluster_id = 7}, {.cluster_id = 7});
+  LogOpenNode(config, {.cluster_id = 7}, {.cluster_id = 8});
+  EXPECT_EQ(events.Named("flag_note").size(), 1u);
+  ASSERT_EQ(events.Named("new_cluster").size(), 1u);
+  EXPECT_TRUE(events.Named("new_cluster")[0].starts_with("event=new_cluster cluster=8 previous=7"));
+}
+
 TEST(ConnectionFailures, CountsEveryFailureButLogsFew) {
   const LoggedEvents events;
   node_test::World world(1);

@@ -77,7 +77,7 @@ Status KeepDataOrSetItAside(const CommandContext& context, Host* host, const std
                             const JoinToken& token) {
   KEEL_ASSIGN_OR_RETURN(const api::Ca ca, host->keys().ReadCa());
   const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
-  const uint64_t own_id = restore::ReadMemberRecord(host->data_dir()).cluster_id;
+  const uint64_t own_id = restore::ReadClusterId(host->data_dir());
   // A restored cluster has the old CA but a new id, and a cluster with a new CA keeps its id.
   const bool knows_ids = there.ok() && own_id != 0;
   if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(ca.certificate())) return {};

@@ -16,8 +16,7 @@ class OldMembers : public testing::TestWithParam<uint64_t> {
   void SetUp() override {
     ASSERT_TRUE(cluster_.RunUntilEqual());
     for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).Kill();
-    const std::string key_hash = cluster_.tcp()->CertificateOf(survivor().id())->KeyHash();
-    ASSERT_TRUE(survivor().InstallAsSuccessor(key_hash).ok());
+    survivor().SetForcesNewCluster(true);
   }
   SimMember& survivor() { return cluster_.at(0); }
   void RunAWhile() { cluster_.world().RunFor(cluster_.world().prng().Below(1'000'000)); }
@@ -160,10 +159,8 @@ TEST_F(Vouchers, SevenGenerationsOfMissedJoinsAreAccepted) {
 TEST_F(Vouchers, ARemovedHostCanNeitherReturnNorVouch) {
   const Host stolen = Admit(judge_, 3);
   ASSERT_TRUE(Accepts(3, stolen));
-  constexpr auto kRemove = raft::ConfigOp::Kind::kRemove;
-  config_ = *raft::Config::OfVoters(std::vector{NodeId(1), NodeId(2), NodeId(3)})
-                 .Apply({{kRemove, NodeId(1)}, {kRemove, NodeId(3)}}, nullptr)
-                 .config->LeaveJoint();
+  config_ =
+      raft::Config::OfVoters(std::vector{NodeId(1), NodeId(2), NodeId(3)}).WithOnlyVoter(NodeId(2));
   for (const Host& host : {stolen, founder_}) {
     EXPECT_FALSE(Accepts(9, host));
     EXPECT_FALSE(Accepts(9, Admit(host, 9)));

@@ -145,6 +145,19 @@ TEST_F(Versions, AnOldProgramStopsAtTheUpgradeInTheLogOrInASnapshot) {
   EXPECT_TRUE(cluster_.RunUntilEqual());
 }
 
+TEST_F(Versions, ANewClusterFromOneSurvivorKeepsTheVersion) {
+  InstallEverywhere(new_program_);
+  ASSERT_EQ(Upgrade(Follower()), "applied");
+  ASSERT_TRUE(cluster_.RunUntilEqual());
+  for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).KillProcess();
+  SimMember& survivor = cluster_.at(0);
+  survivor.SetForcesNewCluster(true);
+  ASSERT_TRUE(survivor.Start().ok());
+  EXPECT_EQ(Propose(survivor, Put(kNext)), "applied");
+  cluster_.world().RunFor(100'000);
+  EXPECT_EQ(VersionAt(survivor), kNext);
+}
+
 // Every member would stop at such an entry, and again at each start.
 TEST_F(Versions, ACommandThatCannotBeDecodedNeverReachesTheLog) {
   const Index last = cluster_.Leader()->node().status().last;

@@ -114,5 +114,12 @@ TEST_F(DamagedLog, MembersThatHaveLostAnEntryElectNoLeader) {
   EXPECT_EQ(cluster_->at(0).node().core().health(), raft::Health::kDamaged);
 }
 
+TEST_F(DamagedLog, TheOnlyMemberRefusesToForceANewClusterAfterALoss) {
+  ASSERT_NO_FATAL_FAILURE(WriteAndLosePower(1));
+  Flip(0, "recent");
+  cluster_->at(0).SetForcesNewCluster(true);
+  EXPECT_THAT(cluster_->at(0).Start().message(), ::testing::HasSubstr("--accept-damage"));
+}
+
 }  // namespace
 }  // namespace keel::node_test

@@ -79,7 +79,7 @@ bool Dispatcher::Close() {
   const std::future<void> end = closed.get_future();
   bool has_coroutines = false;
   executor_->Post([this, &has_coroutines, closed = std::move(closed)]() mutable {
-    has_coroutines = coroutine_pin_.use_count() > 1;
+    has_coroutines = pins_.of_coroutines.use_count() > 1;
     CloseAll();
     AfterRounds(kRounds, [this, closed = std::move(closed)]() mutable {
       if (!options_.own_thread) executor_->Stop();
@@ -89,7 +89,8 @@ bool Dispatcher::Close() {
   if (options_.own_thread) end.wait();
   while (end.wait_for(Milliseconds(0)) != std::future_status::ready) executor_->Run();
   is_closed_ = true;
-  return !has_coroutines && coroutine_pin_.use_count() == 1 && pin_.use_count() == 1;
+  return !has_coroutines && pins_.of_coroutines.use_count() == 1 &&
+         pins_.of_objects.use_count() == 1;
 }
 
 const ClientObserver& Dispatcher::observer() const {

@@ -114,10 +114,10 @@ class Dispatcher {
   [[nodiscard]] bool Close();
   // An object holds a pin for as long as it may use the dispatcher without being asked to.
   using Pin = std::shared_ptr<const void>;
-  [[nodiscard]] Pin pin() const { return pin_; }
+  [[nodiscard]] Pin pin() const { return pins_.of_objects; }
   // A coroutine that waits when the client closes may go on to further calls. So this pin counts
   // even if the coroutine has dropped it by the end of Close().
-  [[nodiscard]] Pin coroutine_pin() const { return coroutine_pin_; }
+  [[nodiscard]] Pin coroutine_pin() const { return pins_.of_coroutines; }
   // After Close(), it is a silent one, because the program may have freed what its own one uses.
   [[nodiscard]] const ClientObserver& observer() const;
 
@@ -227,8 +227,11 @@ class Dispatcher {
   std::atomic<uint64_t> known_outage_end_us_ = 0;
   bool closing_ = false;
   std::atomic<bool> is_closed_ = false;
-  const Pin pin_ = std::make_shared<bool>();
-  const Pin coroutine_pin_ = std::make_shared<bool>();
+  struct Pins {
+    Pin of_objects = std::make_shared<bool>();
+    Pin of_coroutines = std::make_shared<bool>();
+  };
+  const Pins pins_{};
 
   // Submitted calls that the executor has not taken yet.
   Mutex inbox_mutex_;

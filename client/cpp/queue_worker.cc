@@ -203,6 +203,10 @@ Operation internal::StartWork(const WorkRequest& request, TaskRunner run, Done<S
   return {.instead = std::make_shared<WorkerSlots>(request, std::move(run), std::move(done))};
 }
 
+namespace {
+thread_local const void* running_on_this_thread = nullptr;
+}  // namespace
+
 class QueueWorker::Threads {
  public:
   Threads(const internal::WorkRequest& request, std::function<Status(TaskRun&)> run)
@@ -210,7 +214,10 @@ class QueueWorker::Threads {
         stop_timeout_(request.options.stop_timeout),
         pin_(request.kv.view().core->pin()) {
     for (size_t i = 0; i < std::max<size_t>(request.options.workers, 1); ++i) {
-      threads_.emplace_back([this] { RunTasks(); });
+      threads_.emplace_back([this] {
+        running_on_this_thread = this;
+        RunTasks();
+      });
     }
     const auto add = [this](const std::shared_ptr<TaskRun>& task) {
       const MutexLock lock(&mutex_);
@@ -238,6 +245,8 @@ class QueueWorker::Threads {
         ConditionVariable::After(ClampDuration(timeout.value_or(Milliseconds::max())));
     MutexLock lock(&mutex_);
     if (!has_ended_) slots_->StopClaiming();
+    // A task's function would wait for itself.
+    if (running_on_this_thread == this) return false;
     while (!has_ended_ && ended_.WaitUntil(&mutex_, deadline)) continue;
     if (!has_ended_) {
       slots_->Abandon();

@@ -123,6 +123,8 @@ void QueryParts::OrderBy(const std::string& name) {
 void QueryParts::Bound(std::string QueryRequest::* bound, const std::string& name,
                        JsonSource value) {
   OrderBy(name);
+  if (!(request.*bound).empty())
+    KeepFirstError(&status, InvalidArgument("a bound of the field '" + name + "' is given twice"));
   const Result<std::string> json = EncodeJson(value);
   KeepFirstError(&status, json.status());
   request.*bound = json.ok() && *json != "null" ? *json : "";

@@ -231,8 +231,11 @@ std::vector<QueryRequest> internal::QueriesForList(const std::string& prefix, co
 Number::Number() : state_(std::make_shared<internal::NumberState>()) {}
 
 int64_t Number::value() const {
-  if (!state_->value.has_value()) state_->was_read_early = true;
-  return state_->value.value_or(0);
+  if (state_->value.has_value()) return *state_->value;
+  if (state_->run.expired())
+    throw Error(FailedPrecondition("this write has no number, because it was not committed"));
+  state_->was_read_early = true;
+  return 0;
 }
 
 bool Reference::operator==(const Reference& other) const {
@@ -270,7 +273,7 @@ void Transaction::PutEncoded(std::string key, Result<std::string> value, Expiry 
 
 void Transaction::Delete(std::string key) { Log(DeleteRequest(KeyRange::One(std::move(key)))); }
 
-Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
+Number Transaction::Add(std::string key, Delta delta, Bounds bounds) {
   return Log(AddRequest(std::move(key), delta, {.min = bounds.min, .max = bounds.max}));
 }
 

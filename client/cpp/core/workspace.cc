@@ -67,6 +67,7 @@ Status internal::NameKeyIn(const Status& error, std::string_view key) {
 // ---- writes ----
 
 void Workspace::Log(Txn::Step write, Number number) {
+  number.state_->run = run_;
   if (std::holds_alternative<InsertRequest>(write)) inserts_.push_back(number);
   writes_.push_back(
       {.step = steps_.size(), .range = RangeWrittenBy(write), .number = std::move(number)});

@@ -55,6 +55,7 @@ class Workspace {
   // Returns false unless the write is a put or a delete of the key that the query reads.
   bool AnswerFromWrite(const QueryRequest& query, const Write& write);
 
+  std::shared_ptr<const void> run_ = std::make_shared<bool>();  // see NumberState
   std::vector<Txn::Step> steps_;
   std::vector<Write> writes_;
   std::vector<Number> inserts_;

@@ -1,6 +1,7 @@
 // Tests that rows and values keep their types on their way through real members.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
 #include <map>
 #include <memory_resource>
@@ -188,6 +189,37 @@ TEST_F(Rows, AMissingOneOfManyThrows) {
   OrThrow(kv_.Put("two", 2));
   std::vector<Optional<int>> found = OrThrow(kv_.GetMany<int>({"two", "none"}));
   EXPECT_THROW((void)*found[1], Error);
+}
+
+TEST_F(Rows, TheNumberOfAWriteThatWasNotCommittedIsAnError) {
+  Number sold;
+  const Status status = Transact(kv_, [&](Transaction& txn) {
+    sold = txn.Add("sold", 1);
+    txn.Add("stock", -1, {.min = 0});
+  });
+  ASSERT_TRUE(IsOutOfBounds(status));
+  EXPECT_THROW((void)sold.value(), Error);
+}
+
+TEST_F(Rows, ASecondBoundOfOneKindIsRefused) {
+  const auto twice =
+      OrderBy(&SaleLine::item).AtLeast(&SaleLine::item, "b").AtLeast(&SaleLine::item, "a");
+  const Status refused = Table<SaleLine>("lines").Query(kv_, twice).status();
+  EXPECT_NE(refused.message().find("given twice"), std::string::npos) << refused;
+}
+
+TEST_F(Rows, AWorkerMayStopItself) {
+  const Queue<SaleLine> queue("stops");
+  OrThrow(queue.Create(kv_));
+  std::atomic<bool> has_returned = false;
+  QueueWorker worker = queue.Work(kv_, [&](const ClaimedTask<SaleLine>&, Transaction&) {
+    worker.Stop();
+    has_returned = true;
+    has_returned.notify_all();
+  });
+  const SaleLine line{"cup"};
+  OrThrow(queue.Enqueue(kv_, line));
+  has_returned.wait(false);
 }
 
 // The library's own statics may not exist yet when these are made.

@@ -110,12 +110,12 @@ class Kv {
   // Adds to the decimal number in a key, which keeps its lease or deadline. A missing key counts as
   // 0. Returns a Result<AddResult>.
   template <class Token = Blocking>
-  auto Add(std::string key, int64_t delta, Bounds bounds = {}, Token&& token = {}) const {
+  auto Add(std::string key, Delta delta, Bounds bounds = {}, Token&& token = {}) const {
     return Call(std::forward<Token>(token), &Kv::StartAdd,
                 AddRequest(std::move(key), delta, bounds));
   }
   template <internal::TokenInsteadOf<Bounds> Token>
-  auto Add(std::string key, int64_t delta, Token&& token) const {
+  auto Add(std::string key, Delta delta, Token&& token) const {
     return Add(std::move(key), delta, {}, std::forward<Token>(token));
   }
 

@@ -379,12 +379,12 @@ class RowUpdate : public internal::Typed<T, internal::UpdateParts> {
   }
   // A missing field counts as the default of its member. The transaction fails unless the sum is
   // within the bounds, and fits into the member.
-  template <class Field, class Delta>
-  [[nodiscard]] RowUpdate Add(Field field, Delta delta, Bounds bounds = {}) const {
+  template <class Field, class Amount>
+  [[nodiscard]] RowUpdate Add(Field field, Amount delta, Bounds bounds = {}) const {
     using Type = internal::FieldType<Field>;
-    static_assert(internal::Integer<Delta> && (std::is_void_v<Type> || internal::Integer<Type>),
+    static_assert(internal::Integer<Amount> && (std::is_void_v<Type> || internal::Integer<Type>),
                   "Add() needs an integer field, and an integer to add");
-    FieldAdd add{internal::NameOf<T>(field), static_cast<int64_t>(delta), bounds.min, bounds.max};
+    FieldAdd add{internal::NameOf<T>(field), Delta(delta).value, bounds.min, bounds.max};
     if constexpr (internal::Integer<Type>) {
       using Limits = std::numeric_limits<Type>;
       // NOLINTNEXTLINE(bugprone-signed-char-misuse): an int8_t is a number here.
@@ -412,8 +412,8 @@ template <class T = void, class Field>
 [[nodiscard]] auto Remove(Field field) {
   return RowUpdate<internal::RowOf<T, Field>>().Remove(field);
 }
-template <class T = void, class Field, class Delta>
-[[nodiscard]] auto Add(Field field, Delta delta, Bounds bounds = {}) {
+template <class T = void, class Field, class Amount>
+[[nodiscard]] auto Add(Field field, Amount delta, Bounds bounds = {}) {
   return RowUpdate<internal::RowOf<T, Field>>().Add(field, delta, bounds);
 }
 

@@ -65,7 +65,7 @@ class [[nodiscard]] QueueWorker {
   ~QueueWorker();
 
   // Claims no further tasks, and waits until those that it has claimed have run. Any thread may
-  // call it, except the worker's own and the client's I/O thread.
+  // call it, except the client's I/O thread. Within the worker's own function, it does not wait.
   void Stop();
   // Waits for at most `timeout`, even without a quorum. Then it gives up the remaining tasks, and
   // returns false: their transactions fail at once, and other workers get them when their claims

@@ -18,6 +18,7 @@ struct NumberState {
   std::optional<int64_t> value;  // set by the commit
   std::string row;               // of an update that returns it
   bool was_read_early = false;
+  std::weak_ptr<const void> run;  // expires when that run of the transaction has ended
 };
 
 }  // namespace internal
@@ -28,7 +29,7 @@ class Number {
   Number();
 
   // Returns the value after the commit. Before it, this returns 0 and makes the commit fail, so
-  // that the wrong number is never stored.
+  // that the wrong number is never stored. If the transaction has failed, it throws an Error.
   [[nodiscard]] int64_t value() const;
 
  private:

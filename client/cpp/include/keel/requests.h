@@ -6,6 +6,7 @@
 #pragma once
 
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -82,9 +83,21 @@ struct Bounds {
   std::optional<int64_t> min = {};
   std::optional<int64_t> max = {};
 };
+// The amount that is added to a counter.
+struct Delta {
+  template <std::convertible_to<int64_t> Given>
+  Delta(Given amount)
+      : value(static_cast<int64_t>(amount)) {  // NOLINT(google-explicit-constructor)
+    static_assert(!std::floating_point<Given> && !std::same_as<Given, unsigned>,
+                  "a counter adds a signed integer: convert to int64_t before you negate, because "
+                  "the negative of an unsigned is about 4 billion");
+  }
+
+  int64_t value;
+};
 struct AddRequest : Bounds {
-  AddRequest(std::string name, int64_t change, Bounds bounds = {})
-      : Bounds(bounds), key(std::move(name)), delta(change) {}
+  AddRequest(std::string name, Delta change, Bounds bounds = {})
+      : Bounds(bounds), key(std::move(name)), delta(change.value) {}
 
   std::string key;
   int64_t delta;

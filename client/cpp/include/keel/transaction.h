@@ -214,7 +214,7 @@ class Transaction {
   // Adds to a counter without reading it, so that many clients can do so without conflicts. Outside
   // the bounds the commit fails, and IsOutOfBounds() is true for its error. Conflicts are possible
   // again if the transaction also reads the counter.
-  Number Add(std::string key, int64_t delta, Bounds bounds = {});
+  Number Add(std::string key, Delta delta, Bounds bounds = {});
 
   // Writes everything or nothing, and ends the transaction; ABORTED after a conflict. Transact()
   // calls it if the function has not.

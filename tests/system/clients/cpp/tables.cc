@@ -198,7 +198,7 @@ Result<Json> RunProgram(Transaction& txn, const Json& program) {
   ProgramRun run(&txn);
   Json results = Json::array();
   for (const Json& step : program) results.push_back(run.RunStep(step));
-  return {{"results", results}};
+  return Json{{"results", results}};
 }
 
 Json Sell(const Kv& kv, const Json& request) {

@@ -45,10 +45,12 @@ def test_the_host_with_the_newest_writes_is_named_and_the_other_one_joins_it(sit
     behind.kill()
     old_revision = revision_of_put(ahead, "k", "newest")
     assert value_of(ahead, "k") == "newest"
-    for host in lost:
+    # If the member that is ahead still led, it would send its writes to the other one.
+    for host in (*lost, ahead):
         host.kill()
-    behind.start()
-    wait_for("it runs", lambda: behind.log().count("event=started") == 2, 120)
+    for host in (ahead, behind):
+        host.start()
+        wait_for("it runs", lambda host=host: host.log().count("event=started") == 2, 120)
     behind.restore("--replace", fails="the member b has the newest writes")
     wait_for("the refused member runs again", lambda: behind.log().count("event=started") == 3, 120)
     assert json.loads(behind.restore("--dry-run", "-w=json"))["best"] == "b"

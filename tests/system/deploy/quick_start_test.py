@@ -28,7 +28,7 @@ SHOWN = [
     # The second diagnosis misses only a backup, except that a busy machine may really be slow.
     (r"member-down", r"\A(?!(?s:.*^\w+ +member-down){2})",
      r"^(?!fault|warning|  ).*\n(warning  slow-.*\n(  .*\n){3})*warning  no-backup\n(  .*\n){3}\Z"),
-    (r"Snapshot saved", r"is complete and consistent", r"Restored copy"),
+    (r"Snapshot saved", r"is complete and consistent", r"Restored revision \d+ into .*copy"),
     (r"n3 is down",),
 ]
 # No pause of the page is long enough for every machine. In place of each `sleep`, the test waits until one of these succeeds.

@@ -25,6 +25,15 @@ def keelctl(*words, fails=None, **variables):
     return done.stdout
 
 
+def wait_until_archived(host, archive, revision):
+    """`keelctl history --archive` would prove nothing, because it gets recent changes from the cluster."""
+    def has_it():
+        done = subprocess.run([program_path("keelctl"), "archive", "status", archive, "-w=json"], capture_output=True, text=True,
+                              env={**ENVIRONMENT, "KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}, check=False)
+        return done.returncode == 0 and json.loads(done.stdout)["lastRevision"] >= revision
+    wait_for("the archive has the write", has_it, 120)
+
+
 def read_variables(path):
     lines = subprocess.check_output(["env", "-i", "sh", "-ac", '. "$0"; env', path], text=True)
     return dict(line.split("=", 1) for line in lines.splitlines() if line.startswith("KEELCTL_"))
@@ -132,11 +141,7 @@ class Site(dict):
         return archive
 
     def wait_until_archived(self, host, revision):
-        def has_it():
-            done = subprocess.run([program_path("keelctl"), "archive", "status", self.folder / "archive", "-w=json"], capture_output=True, text=True,
-                                  env={**ENVIRONMENT, "KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}, check=False)
-            return done.returncode == 0 and json.loads(done.stdout)["lastRevision"] >= revision
-        wait_for("the archive has the write", has_it, 120)
+        wait_until_archived(host, self.folder / "archive", revision)
 
     def log_ends(self):
         return "".join(f"---- {name}\n{host.log()[-3000:]}" for name, host in self.items())

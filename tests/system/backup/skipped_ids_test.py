@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.system.backup.calls import succeeds, wait_until_archived
 
@@ -16,6 +17,7 @@ def test_a_replacement_skips_numbers_and_a_second_one_skips_those_of_the_first(c
     archive, snapshot, member = cluster.directory / "archive", str(cluster.directory / "a.keel"), cluster.members[0]
     archive.mkdir()
     cluster.start(f"--archive={archive}")
+    wait_for("the archive has a base from before the first write", lambda: list(archive.rglob("base-*")))
     succeeds("table", "create", "orders", member=member)
     assert insert(member) == 1
     succeeds("snapshot", "save", snapshot, member=member)

@@ -1,6 +1,7 @@
 """Runs the commands of docs/guides/hosts.md on five hosts with systemd, and checks that no acknowledged write is lost."""
 
 import contextlib
+import json
 import pathlib
 import re
 import subprocess
@@ -111,9 +112,9 @@ def follow_page(hosts):
     lose_the_majority(page, a, [c, d])
     load.credentials = root_credentials(a)  # Those of the old members have ended with their cluster.
     load.demand_nothing_lost([a])
-    a.run("keelctl put last archived")
-    wait_for("the archive has all writes", lambda: "archived" in a.run(
-        "set -a; . /etc/keel/keeld.env; keelctl history last --archive s3://backups/keel || true"), 120)
+    revision = json.loads(a.run("keelctl put last archived -w json"))["header"]["revision"]
+    wait_for("the archive has all writes", lambda: json.loads(a.run(
+        "set -a; . /etc/keel/keeld.env; keelctl archive status s3://backups/keel -w json || true") or "{}").get("lastRevision", 0) >= revision, 120)
     for host in (a, c, d):
         host.run("systemctl is-enabled keeld; systemctl kill --signal=KILL keeld; rm -r /var/lib/keel/data")
     page.run_step("restore")

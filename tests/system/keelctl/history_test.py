@@ -16,6 +16,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, end_client, field
 from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
 from tests.support.tls_cluster import PASSWORD, USER, client_flags
+from tests.system.backup.calls import wait_until_archived
 from tests.system.keelctl.calls import CODES, ETCD, KEELCTL, keelctl, lines, run
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
@@ -323,7 +324,7 @@ def test_a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
     run(cluster, "compaction", "--physical", put(cluster, "other", "x", *root), *root)
     run(cluster, "defrag", *root)
     run(cluster, "snapshot", "save", str(snapshot), *root)
-    wait_for("the archive has the writes", lambda: keelctl(cluster, "history", "other", f"--archive={archive}", *root).stdout)
+    wait_until_archived(cluster)
 
     def check_history():
         fails(cluster, CODES["error"], "has been compacted", "get", "app/limit", "--rev", good, *user)

@@ -1,11 +1,10 @@
 """Tests that the recovery key is all that the operator of a cluster of `keelctl cluster init` keeps."""
 
+import json
 import shutil
-import subprocess
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.settings import program_path
-from tests.support.site import ENVIRONMENT, keelctl
+from tests.support.site import keelctl, wait_until_archived
 
 SECRET = "card-4111111111111111"
 
@@ -17,10 +16,7 @@ def new_archive(site, name="archive"):
 
 def put_and_await(host, archive, key):
     """Only the host's own keys read the archive here."""
-    host.ctl("put", key, SECRET)
-    wait_for(f"the archive has {key}", lambda: SECRET in subprocess.run(
-        [program_path("keelctl"), "history", key, f"--archive={archive}"], capture_output=True, text=True, check=False,
-        env={**ENVIRONMENT, "KEELCTL_CONFIG": str(host.folder / "keelctl.conf")}).stdout, 120)
+    wait_until_archived(host, archive, json.loads(host.ctl("put", key, SECRET, "-w=json"))["header"]["revision"])
 
 
 def lead(host):

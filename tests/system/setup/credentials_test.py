@@ -104,10 +104,7 @@ def test_a_restore_needs_only_the_recovery_file_and_names_what_it_revives(site):
     revision = json.loads(a.ctl("put", "k", "v", "-w=json"))["header"]["revision"]
     a.add_app("shop", "--prefix=shop/", "--new-password")
     a.ctl("user", "add", "bob:secret")
-    a.ctl("put", "last", "archived")
-    wait_for("the archive has all writes", lambda: "archived" in subprocess.run(
-        [program_path("keelctl"), "history", "last", f"--archive={archive}"], capture_output=True, text=True, check=False,
-        env={**ENVIRONMENT, "KEELCTL_CONFIG": str(a.folder / "keelctl.conf")}).stdout, 120)
+    site.wait_until_archived(a, json.loads(a.ctl("put", "last", "archived", "-w=json"))["header"]["revision"])
     a.kill()
     keelctl("restore", archive, "--dry-run", first_key, fails="another key")
     said = subprocess.run([program_path("keelctl"), "restore", archive, f"--to={revision}", "--replace", f"--recovery-key={recovery}", *site["b"].place],

@@ -17,6 +17,7 @@ add_custom_command(
 add_library(jepsen_sandbox_assets STATIC ${embedded})
 target_compile_options(jepsen_sandbox_assets PRIVATE -w)
 
+add_subdirectory(explore)
 keel_library(jepsen_sandbox DEPS jepsen_cluster base base_process net LINKS jepsen_sandbox_assets
              EXCLUDE main.cc slow_sync.cc)
-keel_program(keel-sandbox SOURCES main.cc DEPS jepsen_sandbox tool_flags)
+keel_program(keel-sandbox SOURCES main.cc DEPS jepsen_sandbox jepsen_explore tool_flags)

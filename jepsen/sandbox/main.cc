@@ -10,11 +10,13 @@
 #include <cstdlib>
 #include <filesystem>
 #include <random>
+#include <thread>
 #include <utility>
 
 #include "base/numbers.h"
 #include "base/text.h"
 #include "jepsen/sandbox/control.h"
+#include "jepsen/sandbox/explore/explorer.h"
 #include "jepsen/sandbox/remote.h"
 #include "jepsen/sandbox/serve.h"
 #include "tools/flags/flags.h"
@@ -22,7 +24,9 @@
 DEFINE_string(port, "2391",
               "N: the client port of n1, which also selects the sandbox; the other members have "
               "the next ports. KEEL_SANDBOX_PORT changes the default");
-DEFINE_string(timeout, "30s", "TIME: how long a command waits for a leader or a recovery");
+DEFINE_string(timeout, "30s",
+              "TIME: how long a command waits for a leader or a recovery, and explore for each of "
+              "your commands");
 DEFINE_uint64(nodes, 3, "N: start 1, 3 or 5 members");
 DEFINE_bool(detach, false, "start in the background, and return when the cluster serves");
 DEFINE_bool(fixture, false,
@@ -40,7 +44,15 @@ DEFINE_string(interval, "10s",
               "TIME: the mean length of a random fault, and of the pause after it");
 DEFINE_uint64(seed, 0, "N: repeat the random schedule that has printed this seed");
 DEFINE_string(faults, "",
-              "LIST: the commands that the random schedule may use, such as cut,freeze");
+              "LIST: the faults that random or explore may use, such as cut,freeze or pause");
+DEFINE_string(setup, "", "COMMAND: stores what the explored program needs");
+DEFINE_string(check, "", "COMMAND: exits with 0 if the data and the outside effects are right");
+DEFINE_string(rival, "", "COMMAND: another client that wants the same data");
+DEFINE_string(drive, "", "COMMAND: sends requests to an explored program that never exits");
+DEFINE_string(replay, "", "RUN: explore only the run that a finding has named");
+DEFINE_uint64(jobs, 0, "N: explore with this many runs at once; the default is one for each core");
+DEFINE_bool(real_time, false, "let each explored run wait for the real timeouts and TTLs");
+DEFINE_string(max_wait, "2m", "TIME: the longest outage or pause in an explored run");
 
 namespace keel::jepsen {
 namespace {
@@ -62,7 +74,10 @@ struct CommandEntry {
   std::string_view help;
 };
 
-constexpr std::array<CommandEntry, 15> kCommands = {{
+constexpr std::array<CommandEntry, 16> kCommands = {{
+    {"explore", "--check COMMAND -- PROGRAM...", 0, kAnyNumber,
+     "setup,check,rival,drive,replay,faults,jobs,real-time,max-wait,fixture,server",
+     "Run PROGRAM with each fault at each of its calls, and report failed checks."},
     {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,dir,server",
      "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
     {"stop", "", 0, 0, "", "Stop the members and delete their data, except in --dir."},
@@ -110,7 +125,8 @@ std::string MakeHelp(const std::string& program) {
          "clients. Faults add up until heal, and each command returns when it is in effect.\n\n" +
          flags::Describe(__FILE__) +
          "\nExit codes: 0 success, 1 failure, 2 invalid command line, 3 no sandbox runs, 130 "
-         "interrupted.";
+         "interrupted.\nexplore exits with 1 if a check fails, and with 2 if it cannot explore "
+         "(docs/reference/explore.md).";
 }
 
 Status CheckCommand(const std::string& name, const Words& words) {
@@ -156,6 +172,17 @@ Result<std::chrono::milliseconds> ParseTime(const std::string& text) {
   return InvalidArgument("invalid time '" + text + "': want one such as 500ms, 30s or 10m");
 }
 
+Result<std::string> FindServer() {
+  std::error_code error;
+  const auto beside =
+      std::filesystem::read_symlink("/proc/self/exe", error).parent_path() / "keeld";
+  const std::string server =
+      FLAGS_server.empty() ? beside : std::filesystem::absolute(FLAGS_server, error);
+  if (::access(server.c_str(), X_OK) == 0) return server;
+  return FailedPrecondition("there is no program " + server +
+                            ": install keel-server, or name keeld with --server");
+}
+
 Result<std::string> Start(uint16_t port, const Words& server_flags, const std::string& program) {
   if (FLAGS_nodes != 1 && FLAGS_nodes != 3 && FLAGS_nodes != 5) {
     return InvalidArgument("--nodes must be 1, 3 or 5, not " + std::to_string(FLAGS_nodes));
@@ -164,15 +191,7 @@ Result<std::string> Start(uint16_t port, const Words& server_flags, const std::s
     return InvalidArgument("--fixture chooses its own ports and stays attached: leave out " +
                            std::string(FLAGS_detach ? "--detach" : "--port"));
   }
-  std::error_code error;
-  const auto beside =
-      std::filesystem::read_symlink("/proc/self/exe", error).parent_path() / "keeld";
-  const std::string server =
-      FLAGS_server.empty() ? beside : std::filesystem::absolute(FLAGS_server, error);
-  if (::access(server.c_str(), X_OK) != 0) {
-    return FailedPrecondition("there is no program " + server +
-                              ": install keel-server, or name keeld with --server");
-  }
+  KEEL_ASSIGN_OR_RETURN(const std::string server, FindServer());
   const SandboxOptions options{.port = FLAGS_fixture ? uint16_t{0} : port,
                                .nodes = FLAGS_nodes,
                                .directory = FLAGS_dir,
@@ -195,8 +214,60 @@ Result<std::string> BreakAtRandom(const RemoteSandbox& sandbox) {
   return std::string();
 }
 
-// Returns the text to print.
-Result<std::string> Run(int argc, char** argv) {
+// The words are the program, or for a fixture the names of its optional functions.
+Result<explore::Test> MakeTest(const Words& words) {
+  using explore::Role;
+  explore::Test test;
+  KEEL_ASSIGN_OR_RETURN(test.server, FindServer());
+  KEEL_ASSIGN_OR_RETURN(test.timeout, ParseTime(FLAGS_timeout));
+  KEEL_ASSIGN_OR_RETURN(test.wait_max, ParseTime(FLAGS_max_wait));
+  if (FLAGS_fixture) {
+    for (const Role role : {Role::kSetup, Role::kRival}) {
+      if (std::ranges::count(words, NameOf(role)) > 0) test.optional_roles.insert(role);
+    }
+    test.launcher = explore::LaunchFunctions();
+    return test;
+  }
+  if (Trim(FLAGS_check).empty() || words.empty()) {
+    return InvalidArgument(
+        "explore needs a check and a program, as in: explore --check ./check.sh -- ./checkout "
+        "order-1");
+  }
+  std::map<Role, Words> arguments = {{Role::kProgram, words}};
+  for (const auto& [role, command] : {std::pair(Role::kSetup, FLAGS_setup),
+                                      {Role::kCheck, FLAGS_check},
+                                      {Role::kRival, FLAGS_rival},
+                                      {Role::kDriver, FLAGS_drive}}) {
+    arguments[role] = {"/bin/sh", "-c", command};
+    if (!command.empty()) test.optional_roles.insert(role);
+  }
+  test.launcher = explore::LaunchProcesses(arguments);
+  return test;
+}
+
+Result<bool> Explore(const Words& words, Words command_line) {
+  const size_t jobs =
+      FLAGS_jobs != 0 ? FLAGS_jobs : std::max(2U, std::thread::hardware_concurrency());
+  explore::ExploreOptions options{.jobs = FLAGS_fixture ? 1 : jobs,
+                                  .is_real_time = FLAGS_real_time,
+                                  .is_fixture = FLAGS_fixture,
+                                  .command_line = std::move(command_line)};
+  KEEL_ASSIGN_OR_RETURN(options.test, MakeTest(words));
+  for (const std::string& name : SplitList(FLAGS_faults)) {
+    KEEL_ASSIGN_OR_RETURN(const explore::Fault fault, explore::ParseFault(name));
+    options.faults.insert(fault);
+  }
+  const char* const variable = std::getenv("KEEL_SANDBOX_REPLAY");
+  const std::string replay =
+      variable == nullptr || flags::IsGiven("replay") ? FLAGS_replay : variable;
+  if (!replay.empty()) {
+    KEEL_ASSIGN_OR_RETURN(options.replay, explore::Plan::Parse(replay));
+  }
+  return explore::Explore(std::move(options));
+}
+
+// Returns the text to print. `has_findings` is the verdict of explore.
+Result<std::string> Run(int argc, char** argv, bool* has_findings) {
   const std::string program = argv[0];
   flags::CommandLine line = flags::Parse(
       __FILE__, argc, argv,
@@ -206,6 +277,16 @@ Result<std::string> Run(int argc, char** argv) {
   const std::string name = line.words.front();
   const Words arguments(line.words.begin() + 1, line.words.end());
   KEEL_RETURN_IF_ERROR(CheckCommand(name, arguments));
+  if (name == "explore") {
+    const Result<bool> passed = Explore(arguments, Words(argv, argv + argc));
+    *has_findings = !passed.value_or(true);
+    if (passed.ok()) return std::string();
+    // Exit code 1 is a verdict, so every failure of the exploration itself has another one.
+    const Status& failure = passed.status();
+    return failure.code() == Code::kCancelled
+               ? failure
+               : InvalidArgument(std::string(Trim(failure.message())));
+  }
   RemoteSandbox sandbox;
   KEEL_ASSIGN_OR_RETURN(sandbox.port, ParsePort());
   KEEL_ASSIGN_OR_RETURN(sandbox.timeout, ParseTime(FLAGS_timeout));
@@ -236,11 +317,12 @@ int ExitCodeOf(Code code) {
 }  // namespace keel::jepsen
 
 int main(int argc, char** argv) {
-  const keel::Result<std::string> text = keel::jepsen::Run(argc, argv);
+  bool has_findings = false;
+  const keel::Result<std::string> text = keel::jepsen::Run(argc, argv, &has_findings);
   if (!text.ok()) {
     std::fprintf(stderr, "keel-sandbox: %s\n", std::string(text.status().message()).c_str());
     return keel::jepsen::ExitCodeOf(text.status().code());
   }
   if (!text->empty()) std::puts(text->c_str());
-  return 0;
+  return has_findings ? 1 : 0;
 }

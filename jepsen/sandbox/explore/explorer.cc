@@ -1,0 +1,321 @@
+#include "jepsen/sandbox/explore/explorer.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "base/text.h"
+#include "jepsen/sandbox/explore/report.h"
+#include "jepsen/sandbox/explore/scheduler.h"
+
+namespace keel::jepsen::explore {
+namespace {
+
+// One bug often fails many runs, and each of them may take a timeout to confirm.
+constexpr size_t kFindingsMax = 12;
+
+void Print(const std::string& text) {
+  std::fputs(text.c_str(), stdout);
+  std::fflush(stdout);
+}
+
+bool IsFailure(const Outcome& outcome) {
+  return outcome.status.ok() && outcome.has_fault && outcome.has_failed;
+}
+
+bool HasPassed(const Outcome& outcome) { return outcome.status.ok() && !outcome.has_failed; }
+
+// If the check is silent, only the fault tells one failure from another.
+std::string SymptomOf(const Outcome& outcome) {
+  const std::string& output = outcome.outputs.at(Role::kCheck);
+  return Trim(output).empty() ? std::string(WordsOf(outcome.options.plan->fault).name) : output;
+}
+
+// Moves the failures that differ from the earlier ones to the front, since those are other bugs.
+std::vector<Outcome> SortByNovelty(const std::vector<Outcome>& failures) {
+  std::map<std::string, size_t> of_output;
+  std::map<std::pair<std::string, Fault>, size_t> of_both;
+  std::map<Fault, size_t> of_fault;
+  std::multimap<std::tuple<size_t, bool, size_t>, const Outcome*> ranked;
+  for (const Outcome& failure : failures) {
+    const std::string output = SymptomOf(failure);
+    const Fault fault = failure.options.plan->fault;
+    const size_t repeats = of_both[{output, fault}]++;
+    ranked.emplace(std::tuple(repeats, of_output[output]++ > 0, of_fault[fault]++), &failure);
+  }
+  std::vector<Outcome> sorted;
+  for (const auto& [rank, failure] : ranked) sorted.push_back(*failure);
+  return sorted;
+}
+
+class Explorer {
+ public:
+  Explorer(ExploreOptions options, std::unique_ptr<TempDirectory> directory)
+      : options_(std::move(options)),
+        scheduler_(&options_.test, std::move(directory), options_.is_fixture) {}
+
+  Result<bool> Explore() {
+    const Time began = Now();
+    KEEL_ASSIGN_OR_RETURN(const Outcome first, Record());
+    const std::vector<Call> calls = first.trace.ExploredCalls();
+    if (!options_.replay) KEEL_RETURN_IF_ERROR(Repeat(calls));
+    const std::vector<RunOptions> runs = PlanRuns(calls);
+    if (!options_.replay) {
+      Print("Without a fault, the check passes, and the program makes " +
+            CountOf(calls.size(), "call") + ":\n" + DescribeCalls(calls) + "Trying " +
+            CountOf(runs.size(), "fault") + ", each in a run of its own.\n");
+    }
+    KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, scheduler_.Execute(runs, options_.jobs));
+    if (options_.replay) {
+      Print("The run " + options_.replay->ToString() + ":\n" +
+            DescribeRun(outcomes[0], Detail::kAll));
+    }
+    for (const std::string& notice : ListNotices(outcomes)) notices_.push_back(notice);
+    const auto judged = static_cast<size_t>(std::ranges::count_if(
+        outcomes, [](const Outcome& each) { return each.status.ok() && each.has_fault; }));
+    std::erase_if(outcomes, [](const Outcome& each) { return !IsFailure(each); });
+    KEEL_RETURN_IF_ERROR(Confirm(SortByNovelty(outcomes)));
+    for (const std::string& notice : notices_) Print("\nNotice: " + notice + "\n");
+    if (judged == 0) return FailedPrecondition("no run with a fault has got a verdict");
+    Print(
+        "\n" + DescribeGaps(calls) + "\n" +
+        (findings_ == 0 ? "PASSED: no bug is found" : "FAILED: " + CountOf(findings_, "finding")) +
+        " with " + CountOf(judged, "fault") + " at " + CountOf(calls.size(), "call") + " (" +
+        CountOf(scheduler_.run_count(), "run") + " in " + ShowSeconds(Now() - began) + ").\n");
+    return findings_ == 0;
+  }
+
+ private:
+  // ---- runs without a fault ----
+
+  Result<Outcome> RunWithoutFault(const std::string& context) {
+    KEEL_ASSIGN_OR_RETURN(const auto outcomes, scheduler_.Execute({RunOptions()}, 1));
+    const Outcome& outcome = outcomes[0];
+    if (HasPassed(outcome)) return outcome;
+    const std::string reason(outcome.status.ok() ? "the check fails" : outcome.status.message());
+    const std::string advice =
+        outcome.callers.contains(Role::kProgram) || !outcome.outputs.contains(Role::kProgram)
+            ? ""
+            : "Besides, " + DescribeSilence();
+    return FailedPrecondition(context + ", " + reason + "\n" +
+                              DescribeRun(outcome, Detail::kFinding) + advice);
+  }
+
+  [[nodiscard]] std::string DescribeSilence() const {
+    return std::string("the program has made no call to the sandbox: ") +
+           (options_.is_fixture ? "let it use the client that it gets"
+                                : "let it take the address from KEELCTL_ENDPOINTS or "
+                                  "ETCDCTL_ENDPOINTS, instead of a fixed one");
+  }
+
+  Result<Outcome> Record() {
+    KEEL_ASSIGN_OR_RETURN(Outcome first, RunWithoutFault("without any fault"));
+    if (first.trace.ExploredCalls().empty()) return FailedPrecondition(DescribeSilence());
+    options_.test.usual_times = first.times;
+    const bool has_rival = options_.test.Has(Role::kRival);
+    if (has_rival && !first.ends.at(Role::kRival).is_ok) {
+      notices_.push_back(
+          "Even without a fault, the rival " + first.ends.at(Role::kRival).words +
+          ". Its output ends with: " + Split(Trim(first.outputs.at(Role::kRival)), '\n').back());
+    } else if (has_rival && !first.callers.contains(Role::kRival) &&
+               !options_.test.Has(Role::kDriver)) {
+      notices_.emplace_back("The rival makes no call to the sandbox. Does it use a fixed address?");
+    }
+    return first;
+  }
+
+  // Finds out whether the calls stay the same, and whether two runs can share the machine.
+  Status Repeat(const std::vector<Call>& calls) {
+    std::vector<Outcome> repeats;
+    if (options_.jobs > 1) {
+      std::atomic<int> absent = 2;
+      KEEL_ASSIGN_OR_RETURN(repeats, scheduler_.Execute({2, {.absent_runs = &absent}}, 2));
+    }
+    if (repeats.empty() || !std::ranges::all_of(repeats, HasPassed)) {
+      KEEL_ASSIGN_OR_RETURN(
+          const Outcome alone,
+          RunWithoutFault("the first run has passed, so something outlives a run; "
+                          "in another one without any fault"));
+      if (!repeats.empty()) {
+        notices_.emplace_back(
+            "The runs disturb each other, so they have run one at a time. Use "
+            "KEEL_RUN_DIR and KEEL_RUN_PORT instead of fixed files and ports.");
+      }
+      options_.jobs = 1;
+      repeats = {alone};
+    }
+    for (const Outcome& repeat : repeats) {
+      for (const auto& [role, time] : repeat.times) {
+        options_.test.usual_times[role] = std::max(options_.test.usual_times[role], time);
+      }
+    }
+    for (const Outcome& repeat : repeats) {
+      if (NoteDifference(calls, repeat.trace.ExploredCalls())) break;
+    }
+    return {};
+  }
+
+  bool NoteDifference(const std::vector<Call>& first, const std::vector<Call>& second) {
+    for (size_t at = 0; at < std::max(first.size(), second.size()); at++) {
+      const std::string one = at < first.size() ? first[at].request.keys : "nothing";
+      const std::string other = at < second.size() ? second[at].request.keys : "nothing";
+      if (one == other) continue;
+      notices_.push_back("The program's calls differ between runs: call " + std::to_string(at + 1) +
+                         " is \"" + one + "\" in one run, and \"" + other +
+                         "\" in another. Each "
+                         "verdict holds, but some calls may have got no fault.");
+      return true;
+    }
+    return false;
+  }
+
+  // ---- runs with a fault ----
+
+  [[nodiscard]] bool IsChosen(Fault fault) const {
+    return options_.faults.empty() || options_.faults.contains(fault);
+  }
+
+  [[nodiscard]] std::vector<RunOptions> PlanRuns(const std::vector<Call>& calls) const {
+    if (options_.replay) return {{options_.replay, options_.is_real_time}};
+    std::vector<RunOptions> runs;
+    for (const Call& call : calls) {
+      for (const FaultWords& each : kFaults) {
+        if (!IsChosen(each.fault) || !Fits(each.fault, call, options_.test.Has(Role::kRival)))
+          continue;
+        runs.push_back({Plan{each.fault, call.request.name, call.count}, options_.is_real_time});
+      }
+    }
+    return runs;
+  }
+
+  [[nodiscard]] std::string DescribeGaps(const std::vector<Call>& calls) const {
+    std::vector<std::string> gaps;
+    std::vector<std::string_view> left_out;
+    for (const FaultWords& each : kFaults) {
+      if (!IsChosen(each.fault)) left_out.push_back(each.name);
+    }
+    if (options_.replay) gaps.emplace_back("all other runs");
+    if (!left_out.empty()) gaps.push_back("the faults " + Join(left_out, ", "));
+    if (!options_.test.Has(Role::kRival))
+      gaps.emplace_back("races and stale watches, which need a rival");
+    if (std::ranges::any_of(calls, &Call::is_polled))
+      gaps.emplace_back("the later rounds of polls");
+    if (!options_.is_real_time)
+      gaps.emplace_back("bugs that show only after real waiting (--real-time)");
+    gaps.emplace_back("two faults in one run");
+    return "Not tried: " + Join(gaps, "; ") + ".";
+  }
+
+  // ---- findings ----
+
+  Status Confirm(std::vector<Outcome> failures) {
+    std::vector<std::string> skipped;
+    while (!failures.empty()) {
+      std::vector<Outcome> batch;
+      const size_t room = options_.jobs == 1 ? 1 : kFindingsMax - findings_;
+      for (; !failures.empty() && batch.size() < std::max<size_t>(room, 1);
+           failures.erase(failures.begin())) {
+        const Outcome& next = failures.front();
+        // One at a time, the same bug would cost a timeout again and again.
+        const bool is_costly =
+            options_.jobs == 1 && next.has_taken_shortcut && explained_.contains(SymptomOf(next));
+        if (findings_ >= kFindingsMax || is_costly) {
+          skipped.push_back(next.options.plan->ToString());
+        } else {
+          batch.push_back(next);
+        }
+      }
+      KEEL_RETURN_IF_ERROR(ConfirmBatch(batch));
+    }
+    if (!skipped.empty()) {
+      notices_.push_back("The check has failed in " + CountOf(skipped.size(), "more run") +
+                         ", which were not confirmed: " + Join(skipped, ", ") + ".");
+    }
+    return {};
+  }
+
+  Status ConfirmBatch(const std::vector<Outcome>& failures) {
+    std::vector<RunOptions> runs;
+    for (const Outcome& failure : failures) {
+      runs.push_back(failure.options);
+      runs.back().restarts_before_ttls = !options_.is_real_time;
+    }
+    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, scheduler_.Execute(runs, 1));
+    std::vector<const Outcome*> hasty;
+    runs.clear();
+    for (size_t at = 0; at < alone.size(); at++) {
+      if (!IsFailure(alone[at])) {
+        NoteUnconfirmed(failures[at], "when it ran again");
+      } else if (!failures[at].has_taken_shortcut) {
+        Report(failures[at]);
+      } else {
+        hasty.push_back(&failures[at]);
+        runs.push_back({failures[at].options.plan, /*is_real_time=*/true});
+      }
+    }
+    if (runs.empty()) return {};
+    Print("\nConfirming " + CountOf(runs.size(), "failure") +
+          " with real waiting, which takes as long as the program's timeouts and leases.\n");
+    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, scheduler_.Execute(runs, options_.jobs));
+    for (size_t at = 0; at < real.size(); at++) {
+      if (IsFailure(real[at]) && !real[at].has_outwaited_call) {
+        Report(real[at]);
+      } else if (real[at].has_outwaited_call) {
+        Report(*hasty[at],
+               "The program would have to pause just before it sends this call, because the call's "
+               "timeout is shorter than the pause. So the sandbox has ended the wait early.");
+      } else {
+        NoteUnconfirmed(*hasty[at], "with real waiting");
+      }
+    }
+    return {};
+  }
+
+  void NoteUnconfirmed(const Outcome& failure, const std::string& when) {
+    notices_.push_back("A failure is not confirmed: the run " + failure.options.plan->ToString() +
+                       " has failed at first, but not " + when + ".");
+  }
+
+  // A run whose check says the same as an earlier one probably shows the same bug.
+  void Report(const Outcome& outcome, const std::string& remark = "") {
+    const Plan& plan = *outcome.options.plan;
+    const FaultWords& words = WordsOf(plan.fault);
+    const std::string remedy = "docs/guides/common_bugs.md#" + std::string(words.name);
+    const auto [first, is_new] = explained_.emplace(SymptomOf(outcome), ++findings_);
+    Print("\nFinding " + std::to_string(findings_) + ": " + NameRun(outcome) + "\n  ");
+    if (!is_new) {
+      return Print("It fails like finding " + std::to_string(first->second) + ". See " +
+                   (options_.is_fixture ? "KEEL_SANDBOX_REPLAY=" : "--replay=") + plan.ToString() +
+                   " and " + remedy + "\n");
+    }
+    Print(std::string(words.effect) + "\n" + (remark.empty() ? "" : "  " + remark + "\n") +
+          DescribeRun(outcome, Detail::kFinding) + "  Replay: " + MakeReplayLine(plan) +
+          "\n  Remedy: " + remedy + "\n");
+  }
+
+  [[nodiscard]] std::string MakeReplayLine(const Plan& plan) const {
+    if (options_.is_fixture) return "run this test with KEEL_SANDBOX_REPLAY=" + plan.ToString();
+    std::vector<std::string> arguments(options_.command_line.begin() + 1,
+                                       options_.command_line.end());
+    arguments.insert(std::ranges::find(arguments, "--"), "--replay=" + plan.ToString());
+    // The name may be "./run sandbox", which is two words.
+    return options_.command_line.front() + " " + QuoteForShell(arguments);
+  }
+
+  ExploreOptions options_;
+  Scheduler scheduler_;
+  std::vector<std::string> notices_;
+  size_t findings_ = 0;
+  std::map<std::string, size_t> explained_;  // the first finding for each symptom
+};
+
+}  // namespace
+
+Result<bool> Explore(ExploreOptions options) {
+  KEEL_ASSIGN_OR_RETURN(auto directory, TempDirectory::Start("keel-sandbox"));
+  return Explorer(std::move(options), std::move(directory)).Explore();
+}
+
+}  // namespace keel::jepsen::explore

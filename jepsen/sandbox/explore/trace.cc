@@ -1,0 +1,59 @@
+#include "jepsen/sandbox/explore/trace.h"
+
+#include <algorithm>
+
+namespace keel::jepsen::explore {
+namespace {
+
+// The same read counts this often between two writes. Further ones are a poll.
+constexpr size_t kSameReadsMax = 2;
+constexpr size_t kRoleColumns = 9;
+
+}  // namespace
+
+Trace::Added Trace::Add(Role role, const Request& request, const std::string& sequence) {
+  if (!sequence.empty() && request.access == Access::kWrite) {
+    const auto [known, is_new] = place_by_sequence_.emplace(sequence, calls_.size());
+    if (!is_new) return {known->second};
+  }
+  if (request.access == Access::kWrite) reads_since_write_.erase(role);
+  if (request.access == Access::kRead) {
+    std::vector<size_t>& places = reads_since_write_[role][request.text];
+    if (places.size() == kSameReadsMax) {
+      calls_[places.back()].is_polled = true;
+      return {places.back()};
+    }
+    places.push_back(calls_.size());
+  }
+  if (seen_.emplace(role, request.keys).second) progress_time_ = Now();
+  calls_.push_back({role, request, ++count_by_name_[{role, request.name}]});
+  return {calls_.size() - 1, true};
+}
+
+void Trace::AddEvent(std::string text) { calls_.push_back({.request = {.text = std::move(text)}}); }
+
+std::vector<Call> Trace::ExploredCalls() const {
+  std::vector<Call> explored = calls_;
+  std::erase_if(explored, [](const Call& call) { return !call.is_explored; });
+  return explored;
+}
+
+std::string Trace::ToText(size_t lines_max) const {
+  const auto fault = std::ranges::find_if(calls_, &Call::has_fault);
+  const auto middle = static_cast<size_t>(fault - calls_.begin());
+  const size_t end = std::min(calls_.size(), middle - std::min(middle, lines_max / 3) + lines_max);
+  const size_t begin = end - std::min(end, lines_max);
+  std::string text = begin == 0 ? "" : "    (" + std::to_string(begin) + " earlier lines)\n";
+  for (size_t place = begin; place < end; place++) {
+    const Call& call = calls_[place];
+    std::string role = call.request.is_call() ? NameOf(call.role) : "--";
+    role.resize(kRoleColumns, ' ');
+    text += (call.has_fault ? "  > " : "    ") + role + call.request.text +
+            (call.is_polled ? " (polled)" : "") + (call.result.empty() ? "" : "  -> ") +
+            call.result + "\n";
+  }
+  if (end == calls_.size()) return text;
+  return text + "    (" + std::to_string(calls_.size() - end) + " later lines)\n";
+}
+
+}  // namespace keel::jepsen::explore

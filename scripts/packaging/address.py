@@ -12,7 +12,8 @@ from scripts.packaging.version import PAGES
 
 # These characters are valid both in the path of a Go module and in the name of an image.
 ADDRESS = re.compile(r"https://([a-z0-9-]+(?:\.[a-z0-9-]+)+(?:/[A-Za-z0-9]+(?:(?:[._]|-+)[A-Za-z0-9]+)*)+)/?")
-GO_USERS = (f"{GO_FOLDER}/**/*.go", f"{GO_FOLDER}/go.mod", "tests/**/*.go", "tests/**/go.mod", "tests/system/clients/go/tasks.sh", *PAGES)
+GO_USERS = (f"{GO_FOLDER}/**/*.go", f"{GO_FOLDER}/go.mod", "tests/**/*.go", "tests/**/go.mod", "tests/system/clients/go/tasks.sh",
+            "examples/**/*.go", "examples/**/go.mod", *PAGES)
 IMAGE_USERS = ("deploy/kubernetes/kubeadm/**/*.yaml", *PAGES)
 # Each row has a file, the start of a line in it, and the link that follows that line.
 LINKS = (

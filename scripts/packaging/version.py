@@ -14,7 +14,7 @@ PLACES = (
     (("CMakeLists.txt",), r"project\(keel VERSION "),
     (("client/python/keel/__init__.py",), r'__version__ = "'),
     (("client/go/doc.go",), r'const Version = "'),
-    (("tests/**/go.mod", *PAGES), rf"{re.escape(go_module())}[ @]v"),
+    (("tests/**/go.mod", "examples/**/go.mod", *PAGES), rf"{re.escape(go_module())}[ @]v"),
     ((*POMS, *PAGES), r"<artifactId>keel-[a-z-]+</artifactId>\s*<version>"),
     (("deploy/kubernetes/chart/Chart.yaml",), r"^(?:version|appVersion): "),
     (("deploy/kubernetes/kubeadm/**/*.yaml", *PAGES), re.escape(f"{image_name()}:")),

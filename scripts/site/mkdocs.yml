@@ -46,6 +46,7 @@ nav:
       - Store users and orders: docs/guides/users_and_orders.md
       - Back up and restore: docs/guides/backup.md
       - Test with partitions: docs/guides/partitions.md
+      - Common bugs: docs/guides/common_bugs.md
       - When one cluster is not enough: docs/guides/scaling.md
       - Config:
           - History and undo: docs/guides/config.md
@@ -93,6 +94,7 @@ nav:
       - Tools:
           - keelctl: docs/reference/keelctl.md
           - keel-sandbox: docs/reference/sandbox.md
+          - keel-sandbox explore: docs/reference/explore.md
           - keel-check: docs/reference/keel_check.md
           - Dependencies: docs/reference/dependencies.md
       - Reference of the SDK: docs/libkeel/annotated.html
@@ -120,6 +122,7 @@ nav:
       - Tests:
           - Testing: docs/design/testing.md
           - Fault injection: docs/design/chaos.md
+          - Exploring faults: docs/design/explore.md
           - Known bugs: docs/design/pitfalls.md
   - 中文:
       - 简介: README.zh-CN.md

@@ -15,7 +15,7 @@ from tests.support.settings import ROOT
 
 ADDRESS = "https://example.com/Shop/store"
 MODULE = "example.com/Shop/store/client/go"
-COPIED = ("scripts", "client", "deploy", "docs", "tests/system/sdk", "tests/system/clients", "tests/bench/shop")
+COPIED = ("scripts", "client", "deploy", "docs", "examples/bugs", "tests/system/sdk", "tests/system/clients", "tests/bench/shop")
 AUTHOR = {f"GIT_{role}_{field}": "test@example.com" for role in ("AUTHOR", "COMMITTER") for field in ("NAME", "EMAIL")}
 
 
@@ -79,7 +79,7 @@ class Host(http.server.BaseHTTPRequestHandler):
 
 def test_go_gets_the_library_after_the_printed_steps(clone, tmp_path):
     set_address(clone, ADDRESS)
-    assert shell(clone, "gofmt -l client/go tests") == ""
+    assert shell(clone, "gofmt -l client/go examples tests") == ""
     *git_steps, go_step = re.findall(r"^ +((?:git|go) .*)", shell(clone, f"./run release {ADDRESS} chart"), re.MULTILINE)
     # git takes a folder for the address, and Go takes the library's dependencies from its usual cache.
     to_folder = {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{tmp_path}/host.insteadOf", "GIT_CONFIG_VALUE_0": ADDRESS}

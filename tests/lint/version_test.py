@@ -6,7 +6,7 @@ import subprocess
 
 from tests.support.settings import ROOT
 
-COPIED = ("scripts", "client", "deploy", "docs", "tests/system/sdk", "tests/system/clients")
+COPIED = ("scripts", "client", "deploy", "docs", "examples/bugs", "tests/system/sdk", "tests/system/clients")
 # These kinds of files define packages, or say which package to use.
 MANIFESTS = ("**/*.xml", "**/*.toml", "deploy/**/*.yaml", "client/python/keel/*.py", "client/go/*.go")
 

@@ -5,6 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 library=$(cd "$here/../../../../client/go" && pwd)
 benchmark=$here/../../../bench/shop
+gallery=$here/../../../../examples/bugs
 task=$1
 out=$2
 shift 2
@@ -62,12 +63,12 @@ case $task in
     go -C "$library" test -race -count=1 ./...
     ;;
   lint)
-    unformatted=$(gofmt -l "$library" "$here" "$benchmark")
+    unformatted=$(gofmt -l "$library" "$here" "$benchmark" "$gallery")
     if [[ -n $unformatted ]]; then
       echo "run gofmt -w on these files: $unformatted" >&2
       exit 1
     fi
-    for module in "$library" "$here" "$benchmark"; do
+    for module in "$library" "$here" "$benchmark" "$gallery"; do
       go -C "$module" mod tidy -diff
       go -C "$module" vet ./...
     done

@@ -279,7 +279,7 @@ class Explorer {
   }
 
   // A run whose check says the same as an earlier one probably shows the same bug.
-  void Report(const Outcome& outcome, const std::string& remark = "") {
+  void Report(const Outcome& outcome, const std::string& caveat = "") {
     const Plan& plan = *outcome.options.plan;
     const FaultWords& words = WordsOf(plan.fault);
     const std::string remedy = "docs/guides/common_bugs.md#" + std::string(words.name);
@@ -290,18 +290,17 @@ class Explorer {
                    (options_.is_fixture ? "KEEL_SANDBOX_REPLAY=" : "--replay=") + plan.ToString() +
                    " and " + remedy + "\n");
     }
-    Print(std::string(words.effect) + "\n" + (remark.empty() ? "" : "  " + remark + "\n") +
+    Print(std::string(words.effect) + "\n" + (caveat.empty() ? "" : "  " + caveat + "\n") +
           DescribeRun(outcome, Detail::kFinding) + "  Replay: " + MakeReplayLine(plan) +
           "\n  Remedy: " + remedy + "\n");
   }
 
   [[nodiscard]] std::string MakeReplayLine(const Plan& plan) const {
     if (options_.is_fixture) return "run this test with KEEL_SANDBOX_REPLAY=" + plan.ToString();
-    std::vector<std::string> arguments(options_.command_line.begin() + 1,
-                                       options_.command_line.end());
-    arguments.insert(std::ranges::find(arguments, "--"), "--replay=" + plan.ToString());
-    // The name may be "./run sandbox", which is two words.
-    return options_.command_line.front() + " " + QuoteForShell(arguments);
+    std::vector<std::string> words = options_.command_line;
+    if (options_.replay) return QuoteForShell(words);
+    words.insert(std::ranges::find(words, "--"), "--replay=" + plan.ToString());
+    return QuoteForShell(words);
   }
 
   ExploreOptions options_;

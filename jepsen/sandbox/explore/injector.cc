@@ -4,6 +4,7 @@
 
 #include "api/errors/list.h"
 #include "api/etcdserverpb/watch.pb.h"
+#include "base/numbers.h"
 
 namespace keel::jepsen::explore {
 namespace {
@@ -17,6 +18,16 @@ std::string SequenceOf(const Exchange& exchange) {
   const auto session = exchange.metadata.Find("keel-session");
   const auto sequence = exchange.metadata.Find("keel-sequence");
   return session && sequence ? std::string(*session) + "/" + std::string(*sequence) : "";
+}
+
+// A library may keep the connection of a write that it has given up, but its next write tells.
+bool Acknowledges(const Exchange& later, const Exchange& write) {
+  const auto number = [](const Exchange& exchange, std::string_view name) {
+    return ParseNumber<uint64_t>(exchange.metadata.Find(name).value_or(""));
+  };
+  return number(write, "keel-sequence") &&
+         number(later, "keel-session") == number(write, "keel-session") &&
+         number(later, "keel-acknowledged") >= number(write, "keel-sequence");
 }
 
 bool IsLate(Fault fault) { return fault == Fault::kLate || fault == Fault::kVeryLate; }
@@ -39,6 +50,7 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
     watchers_[exchange].start_revisions.push_back(request.start_revision);
   }
   exchange->call.reset();
+  is_acknowledged_ |= has_begun() && Acknowledges(*exchange, *target_);
   if (request.is_call()) callers_.insert(exchange->role);
   if (!request.is_call() || exchange->role == Role::kSetup || exchange->role == Role::kCheck)
     return;
@@ -191,8 +203,7 @@ Gatekeeper::Gates Injector::DecideFailure(const ExchangePtr& exchange) {
 }
 
 Gatekeeper::Gates Injector::DecideBesideLateWrite(const Exchange& exchange) {
-  const bool is_next_write = fault() == Fault::kLate && !target_->client.IsOpen() &&
-                             exchange.request.access == Access::kWrite &&
+  const bool is_next_write = fault() == Fault::kLate && exchange.request.access == Access::kWrite &&
                              !exchange.requests.empty();
   return {.request = !is_next_write || !SendLateWrite()};
 }
@@ -208,7 +219,8 @@ bool Injector::SendLateWrite() {
 }
 
 bool Injector::HasGivenUp() const {
-  return std::ranges::none_of(attempts_, [](const auto& each) { return each->client.IsOpen(); });
+  return is_acknowledged_ ||
+         std::ranges::none_of(attempts_, [](const auto& each) { return each->client.IsOpen(); });
 }
 
 void Injector::Compact(int64_t revision) {

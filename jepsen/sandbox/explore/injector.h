@@ -78,6 +78,7 @@ class Injector final : public Gatekeeper {
   std::map<ExchangePtr, Watchers> watchers_;
   std::set<Role> callers_;
   bool has_watch_ = false;
+  bool is_acknowledged_ = false;  // the session has moved past the call
   bool has_taken_shortcut_ = false;
   Time outage_time_;
   std::optional<Time> late_write_sent_;

@@ -5,11 +5,11 @@
 #include <thread>
 
 #include "base/process/temp_directory.h"
-#include "base/text.h"
 #include "jepsen/chaos/attach.h"
 #include "jepsen/chaos/monitor.h"
 #include "jepsen/cluster/shims.h"
 #include "jepsen/nemesis/liveness.h"
+#include "jepsen/nemesis/rounds.h"
 #include "jepsen/network/command.h"
 
 namespace keel::jepsen {
@@ -27,7 +27,6 @@ constexpr auto kReadTimeout = milliseconds(120'000);
 // The workloads start one more set of clients for each 600 operations per second.
 constexpr uint64_t kRateOfScaleOne = 600;
 constexpr uint64_t kScaleMax = 4;
-constexpr int kPassesMax = 20;
 
 Result<std::string> ServerOf(const ChaosArguments& arguments) {
   if (!arguments.server.empty()) return std::filesystem::absolute(arguments.server).string();
@@ -63,21 +62,6 @@ std::vector<std::string> MakeServerFlags(const ChaosArguments& arguments) {
   return {"--auto-compaction-retention=" + (seconds == 0 ? "0" : std::to_string(seconds) + "s"),
           // The membership faults also change members while other members are down.
           "--strict-reconfig-check=false"};
-}
-
-ScheduleOptions ScheduleOf(const ChaosArguments& arguments) {
-  ScheduleOptions options{
-      .seed = arguments.seed, .time_ms = arguments.seconds * 1000, .groups = {}};
-  options.groups.resize(4);  // the schedule needs one list for each FaultGroup
-  for (const std::string& name : arguments.faults) {
-    const FaultEntry* fault = FindFault(name);
-    if (fault->alone_ms > 0) {
-      options.alone.push_back({.kind = name, .length_ms = fault->alone_ms});
-    } else {
-      options.groups[static_cast<size_t>(fault->group)].push_back(name);
-    }
-  }
-  return options;
 }
 
 std::vector<Driver::Load> MakeLoads(const ChaosArguments& arguments, Client* client) {
@@ -116,33 +100,22 @@ Status RunRound(const std::vector<PlannedFault>& round, FaultContext* arena, Nem
   return {};
 }
 
-// A fault may find nothing to do while another one is active, and a slow machine may miss its turn.
-// The next pass has only those faults, so the work does not depend on the speed of the machine.
-Status RunEachFaultOnce(ChaosArguments left, FaultContext* arena, Nemesis* nemesis,
-                        RunResult* result) {
-  for (int pass = 0; pass < kPassesMax; pass++, left.seed++) {
-    for (const std::vector<PlannedFault>& round : MakeRoundsWithEachKindOnce(ScheduleOf(left))) {
-      KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
-    }
-    for (const auto& [kind, tally] : nemesis->tallies()) {
-      if (tally.confirmed > 0) std::erase(left.faults, kind);
-    }
-    if (left.faults.empty()) return {};
-  }
-  return Internal("these faults never had an effect: " + Join(left.faults, ", "));
-}
-
 // Runs the faults, stops the clients and reads the final state.
 Status Live(const ChaosArguments& arguments, FaultContext* arena, Driver* driver, Nemesis* nemesis,
             RunResult* result) {
   KEEL_RETURN_IF_ERROR(driver->Start(arena->cluster()->For(kPrepareTimeout)));
-  if (arguments.runs_each_fault_once) {
-    KEEL_RETURN_IF_ERROR(RunEachFaultOnce(arguments, arena, nemesis, result));
-  } else {
-    for (const std::vector<PlannedFault>& round : MakeRounds(ScheduleOf(arguments))) {
-      KEEL_RETURN_IF_ERROR(RunRound(round, arena, nemesis, result));
-    }
-  }
+  KEEL_RETURN_IF_ERROR(RunRounds(
+      {.seed = arguments.seed,
+       .seconds = arguments.seconds,
+       .runs_each_fault_once = arguments.runs_each_fault_once,
+       .faults = arguments.faults},
+      [&](const std::vector<PlannedFault>& round) {
+        return RunRound(round, arena, nemesis, result);
+      },
+      [&](const std::string& kind) {
+        const auto tally = nemesis->tallies().find(kind);
+        return tally != nemesis->tallies().end() && tally->second.confirmed > 0;
+      }));
   if (!arena->Sleep(kQuiet)) return Cancelled("interrupted");
   KEEL_RETURN_IF_ERROR(driver->Stop(arena->cluster()->For(kIdleTimeout)));
   KEEL_RETURN_IF_ERROR(driver->ReadAll(arena->cluster()->For(kReadTimeout)));

@@ -7,7 +7,8 @@ keel_test(jepsen_report_test SOURCES report/report_test.cc DEPS jepsen_report)
 
 # Tests of the parts of keel-jepsen.
 keel_test(jepsen_parts_test DEPS jepsen_nemesis
-          SOURCES nemesis/schedule_test.cc nemesis/majority_test.cc cluster/adaptive_timeout_test.cc cluster/ports_test.cc
+          SOURCES nemesis/schedule_test.cc nemesis/rounds_test.cc nemesis/majority_test.cc
+                  cluster/adaptive_timeout_test.cc cluster/ports_test.cc
                   network/namespace_network_test.cc network/packets_test.cc cluster/shims_test.cc network/network_test.cc
                   checker/workloads/judges_test.cc workload/padding_test.cc workload/client_test.cc)
 # These test programs start themselves as the servers of a fake cluster.

@@ -1,7 +1,8 @@
 // The endless schedule of `keel-sandbox random`: one fault at a time, each followed by `heal`.
 //
 // The steps are commands that the user could type. They depend only on the options, and every kind
-// of fault occurs once before any occurs again. Any one thread may use a schedule.
+// of fault occurs once before any occurs again. The libraries hide every fault that ends within
+// their timeout, so a few kinds are outages, which last longer. Any one thread may use a schedule.
 #pragma once
 
 #include <chrono>
@@ -26,6 +27,13 @@ class RandomSchedule {
   struct Step {
     std::string command;
     std::chrono::milliseconds pause{0};  // before the next step
+    bool is_outage = false;
+  };
+
+  struct Kind {
+    std::string_view command;  // MEMBER and DELAY are drawn each time
+    bool is_outage = false;
+    bool is_early = false;  // whether it follows the first fault of each round
   };
 
   // Fails if a name in `faults` is unknown.
@@ -34,12 +42,13 @@ class RandomSchedule {
 
  private:
   explicit RandomSchedule(const Options& options) : options_(options), prng_(options.seed) {}
-  std::string DrawFault();
+  void Deal();
+  std::string DrawWords(std::string_view command);
 
   Options options_;
   Prng prng_;
-  std::vector<std::string_view> kinds_;
-  std::vector<std::string_view> deck_;  // the kinds that are left in this round
+  std::vector<Kind> kinds_;
+  std::vector<Kind> deck_;  // the rest of this round, in order
   bool is_broken_ = false;
 };
 

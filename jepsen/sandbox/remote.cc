@@ -64,10 +64,15 @@ Status RunRandomFaults(const RemoteSandbox& sandbox, RandomSchedule::Options opt
   std::printf("Repeat this schedule with --seed %" PRIu64 ".\n", options.seed);
   KEEL_RETURN_IF_ERROR(RunRemotely(sandbox, "heal").status());
   const auto began = steady_clock::now();
-  const auto run = [&](const std::string& command) -> Status {
+  const auto run = [&](const RandomSchedule::Step& step) -> Status {
     const std::chrono::duration<double> at = steady_clock::now() - began;
-    KEEL_ASSIGN_OR_RETURN(const std::string text, RunRemotely(sandbox, command));
-    std::printf("%7.1f s  %-26s# %s\n", at.count(), command.c_str(), text.c_str());
+    KEEL_ASSIGN_OR_RETURN(const std::string text, RunRemotely(sandbox, step.command));
+    std::printf("%7.1f s  %-29s# %s", at.count(), step.command.c_str(), text.c_str());
+    if (step.is_outage) {
+      std::printf("; an outage of %g s, so calls with a shorter timeout fail",
+                  std::chrono::duration<double>(step.pause).count());
+    }
+    std::printf("\n");
     std::fflush(stdout);
     return {};
   };
@@ -76,12 +81,12 @@ Status RunRandomFaults(const RemoteSandbox& sandbox, RandomSchedule::Options opt
   while (status.ok() && steady_clock::now() < began + time) {
     const RandomSchedule::Step step = schedule.Next();
     last = step.command;
-    status = run(step.command).WithContext(step.command);
+    status = run(step).WithContext(step.command);
     const auto left = std::chrono::ceil<milliseconds>(began + time - steady_clock::now());
     if (status.ok() && !interrupt.Sleep(std::min(step.pause, left)))
       status = Cancelled("interrupted");
   }
-  const Status healed = last == "heal" ? Status() : run("heal");
+  const Status healed = last == "heal" ? Status() : run({.command = "heal"});
   return status.ok() ? healed : status;
 }
 

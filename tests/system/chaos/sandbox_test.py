@@ -226,9 +226,11 @@ def test_a_seed_repeats_a_schedule_which_ends_healed(sandbox):
         assert (schedule.returncode, sandbox.status()["links"], states_of(sandbox)) == (130, [], ["running"] * 3), log.read_text()
         return log.read_text()
 
-    commands = commands_in(run_until(32, "--interval=2ms", "--seed=7"))
+    commands = commands_in(run_until(42, "--interval=2ms", "--seed=7"))
     assert {command.split()[0] for command in commands} == {"cut", "split", "bridge", "delay", "freeze", "kill", "restart", "heal"}
+    assert commands[2:6] == ["cut all clients --one-way", "heal", "kill all", "heal"], "the outages come early"
     output = run_until(6, "--interval=2ms", "--seed=7")
+    assert "killed n1,n2,n3; an outage of 0.008 s" in output
     assert "--seed 7" in output
     assert commands_in(output)[:6] == commands[:6]
     assert commands_in(run_until(6, "--interval=2ms", "--seed=8"))[:6] != commands[:6], "another seed gives other steps"

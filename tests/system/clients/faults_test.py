@@ -1,7 +1,7 @@
 """Runs the load of workload.py with all libraries against one cluster, under the faults of keel-sandbox.
 
 A test passes if no call fails, keel-check finds no anomaly, no write is done twice, and no event is lost or repeated. The faults
-that take the majority away end long before the libraries' timeout."""
+that take the majority away end long before the libraries' timeout, except in the test that looks for errors."""
 
 import contextlib
 import http.client
@@ -11,10 +11,10 @@ import subprocess
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.sandbox import Sandbox
+from tests.support.sandbox import TIMEOUT_S, Sandbox
 from tests.support.settings import OPTIONS, program_path
 from tests.system.clients.direct import Gateway
-from tests.system.clients.drivers import for_each
+from tests.system.clients.drivers import CallError, for_each
 from tests.system.clients.workload import Workload
 
 SOAK_S = 300
@@ -27,6 +27,12 @@ def sandbox(keeld):
     with Sandbox(keeld) as running:
         yield running
         print(running.output())
+
+
+def answers(client):
+    with contextlib.suppress(CallError):
+        return client.put(key="first", value="v")
+    return None
 
 
 def survive(sandbox, drivers, faults):
@@ -77,6 +83,25 @@ def test_calls_and_watches_leave_a_member_whose_disk_is_stalled(cluster, drivers
 @pytest.mark.slow
 def test_with_the_dial_option_kills_cause_no_error_and_no_anomaly(sandbox, all_drivers):
     survive(sandbox, all_drivers, ["kill leader", "kill follower", "restart leader"])
+
+
+@pytest.mark.parametrize("flags, options, pause_s", [pytest.param(["--interval=500ms"], {"timeout_ms": 1500}, 0.1, id="scaled-down"),
+                                                     pytest.param([], {}, 2, id="defaults", marks=pytest.mark.slow)])
+def test_a_random_schedule_reaches_the_application(sandbox, drivers, flags, options, pause_s):
+    """Like customers, the writes do not wait for each other. A write is unavailable only if no member can have received it."""
+    def write_until_both_errors(driver):
+        writes = []
+
+        def write():
+            writes.append(clients[driver].send("put", key=driver.name, value="v"))
+            return {each.exception().kind for each in writes if each.done() and each.exception()} >= {"outcome_unknown", "unavailable"}
+        wait_for(f"{driver.name} gets both errors", write, 2 * TIMEOUT_S, pause_s)
+
+    with contextlib.ExitStack() as stack:
+        clients = {driver: stack.enter_context(driver.open(*sandbox.endpoints.values(), **options)) for driver in drivers}
+        for_each(drivers, lambda driver: wait_for("the first answer", lambda: answers(clients[driver]), TIMEOUT_S))
+        stack.callback(stack.enter_context(sandbox.spawn("random", f"--seed={OPTIONS.seed}", *flags)).terminate)
+        for_each(drivers, write_until_both_errors)
 
 
 def run_schedule(sandbox, workload):

@@ -21,7 +21,6 @@ using Operations = google::protobuf::RepeatedPtrField<api::RequestOp>;
 constexpr std::string_view kEtcdTxnPath = "/etcdserverpb.KV/Txn";
 constexpr std::string_view kLocksPrefix = "__keel/locks/";
 constexpr size_t kShownItemsMax = 6;
-constexpr size_t kLeaseDigitsMin = 12;
 
 template <class Message>
 Message Parse(const std::string& bytes) {
@@ -30,14 +29,8 @@ Message Parse(const std::string& bytes) {
   return message;
 }
 
-// The key of a lock ends with the id of its lease, which differs in each run.
 std::string ShowKey(const std::string& key, const std::string& range_end = "") {
-  const size_t last = key.rfind('/') + 1;
-  const bool has_lease = last != 0 && key.size() - last >= kLeaseDigitsMin &&
-                         key.size() - last <= 16 &&
-                         key.find_first_not_of("0123456789abcdef", last) == std::string::npos;
-  return ToPrintable(has_lease ? key.substr(0, last) + "ID" : key, 80) +
-         (range_end.empty() ? "" : "...");
+  return ToPrintable(key, 80) + (range_end.empty() ? "" : "...");
 }
 
 std::string ShowValue(const std::string& value) {
@@ -273,6 +266,13 @@ std::string DescribeReply(std::string_view path, const std::string& bytes) {
   if (path != kRangePath) return "";
   const auto range = Parse<etcdserverpb::RangeResponse>(bytes);
   return DescribeRows(range.kvs(), range.count());
+}
+
+bool HasFoundNoTask(std::string_view path, const std::string& reply) {
+  if (path != kKeelTxnPath) return false;
+  const auto txn = Parse<api::TxnResponse>(reply);
+  return txn.responses_size() == 1 && txn.responses(0).has_response_claim() &&
+         !txn.responses(0).response_claim().has_task();
 }
 
 }  // namespace keel::jepsen::explore

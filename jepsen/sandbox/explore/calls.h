@@ -27,7 +27,7 @@ struct Request {
   Access access = Access::kBackground;
   // The operations without their keys, such as "add+put". A fault finds its call by this.
   std::string name = {};
-  std::string keys = {};  // the operations with their keys, but without values and ids of leases
+  std::string keys = {};  // the operations with their keys, but without values
   std::string text = {};  // the operations with their keys and values
   // The member replies only after another client has acted, as for a lock.
   bool may_block = false;
@@ -40,5 +40,6 @@ struct Request {
 [[nodiscard]] Request ReadRequest(std::string_view path, const std::string& bytes);
 // Returns the part of a reply that a reader of the report needs, which is often nothing.
 [[nodiscard]] std::string DescribeReply(std::string_view path, const std::string& bytes);
+[[nodiscard]] bool HasFoundNoTask(std::string_view path, const std::string& reply);
 
 }  // namespace keel::jepsen::explore

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <map>
+#include <regex>
 #include <tuple>
 #include <utility>
 
@@ -31,6 +32,12 @@ bool HasPassed(const Outcome& outcome) { return outcome.status.ok() && !outcome.
 std::string SymptomOf(const Outcome& outcome) {
   const std::string& output = outcome.outputs.at(Role::kCheck);
   return Trim(output).empty() ? std::string(WordsOf(outcome.options.plan->fault).name) : output;
+}
+
+// Each run has other leases, whose ids end the keys of locks, and another port for its server.
+std::string WithoutOwnIds(const std::string& keys) {
+  static const std::regex kIds(R"(/[0-9a-f]{12,16}\b|:[0-9]{5}\b)");
+  return std::regex_replace(keys, kIds, "");
 }
 
 // Moves the failures that differ from the earlier ones to the front, since those are other bugs.
@@ -161,7 +168,7 @@ class Explorer {
     for (size_t at = 0; at < std::max(first.size(), second.size()); at++) {
       const std::string one = at < first.size() ? first[at].request.keys : "nothing";
       const std::string other = at < second.size() ? second[at].request.keys : "nothing";
-      if (one == other) continue;
+      if (WithoutOwnIds(one) == WithoutOwnIds(other)) continue;
       notices_.push_back("The program's calls differ between runs: call " + std::to_string(at + 1) +
                          " is \"" + one + "\" in one run, and \"" + other +
                          "\" in another. Each "

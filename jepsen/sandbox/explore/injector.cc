@@ -58,7 +58,9 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
     attempts_.insert(exchange);
     return;
   }
-  const Trace::Added added = options_.trace->Add(exchange->role, request, SequenceOf(*exchange));
+  const Trace::Added added = options_.trace->Add(
+      exchange->role, request,
+      request.access == Access::kRead ? exchange->request_bytes : SequenceOf(*exchange));
   exchange->call = added.place;
   if (!added.is_new || exchange->role != Role::kProgram || stage_ != Stage::kWaiting) return;
   Call& call = options_.trace->at(added.place);
@@ -95,8 +97,9 @@ void Injector::OnReply(const ExchangePtr& exchange) {
     options_.holdings->Note(*exchange, (is_target && IsFailing()) || !exchange->client.IsOpen());
   }
   if (exchange->call) {
-    options_.trace->at(*exchange->call).result =
-        DescribeReply(exchange->path, exchange->replies.back());
+    Call& call = options_.trace->at(*exchange->call);
+    call.result = DescribeReply(exchange->path, exchange->replies.back());
+    call.has_found_no_task = HasFoundNoTask(exchange->path, exchange->replies.back());
   }
   if (IsProgram(exchange->role) && exchange->path == kWatchPath) return OnWatchReply(exchange);
   if (is_target && stage_ == Stage::kActive && fault() == Fault::kStaleWatch) stage_ = Stage::kDue;

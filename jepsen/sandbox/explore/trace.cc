@@ -11,14 +11,14 @@ constexpr size_t kRoleColumns = 9;
 
 }  // namespace
 
-Trace::Added Trace::Add(Role role, const Request& request, const std::string& sequence) {
-  if (!sequence.empty() && request.access == Access::kWrite) {
-    const auto [known, is_new] = place_by_sequence_.emplace(sequence, calls_.size());
+Trace::Added Trace::Add(Role role, const Request& request, const std::string& identity) {
+  if (!identity.empty() && request.access == Access::kWrite) {
+    const auto [known, is_new] = place_by_sequence_.emplace(identity, calls_.size());
     if (!is_new) return {known->second};
   }
   if (request.access == Access::kWrite) reads_since_write_.erase(role);
   if (request.access == Access::kRead) {
-    std::vector<size_t>& places = reads_since_write_[role][request.text];
+    std::vector<size_t>& places = reads_since_write_[role][identity];
     if (places.size() == kSameReadsMax) {
       calls_[places.back()].is_polled = true;
       return {places.back()};
@@ -33,8 +33,12 @@ Trace::Added Trace::Add(Role role, const Request& request, const std::string& se
 void Trace::AddEvent(std::string text) { calls_.push_back({.request = {.text = std::move(text)}}); }
 
 std::vector<Call> Trace::ExploredCalls() const {
-  std::vector<Call> explored = calls_;
-  std::erase_if(explored, [](const Call& call) { return !call.is_explored; });
+  std::vector<Call> explored;
+  std::set<std::string> idle_claims;
+  for (const Call& call : calls_) {
+    const bool repeats = call.has_found_no_task && !idle_claims.insert(call.request.text).second;
+    if (call.is_explored && (call.has_fault || !repeats)) explored.push_back(call);
+  }
   return explored;
 }
 

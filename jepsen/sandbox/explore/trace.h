@@ -21,6 +21,7 @@ struct Call {
   size_t count = 0;  // 1 for the role's first call with this name, and so on
   std::string result = {};
   bool is_polled = false;
+  bool has_found_no_task = false;
   bool has_fault = false;
   bool is_explored = false;   // the program has made it while it could get a fault
   bool has_holdings = false;  // the program has had a lease, a claim or a TTL at that time
@@ -33,11 +34,12 @@ class Trace {
     size_t place = 0;
     bool is_new = false;  // false for a retry and a poll, which get the place of the earlier call
   };
-  // `sequence` identifies a write in its session, or is empty.
-  Added Add(Role role, const Request& request, const std::string& sequence);
+  // `identity` is the sequence number of a write in its session, if it has one, or all of a read.
+  Added Add(Role role, const Request& request, const std::string& identity);
   void AddEvent(std::string text);
 
   [[nodiscard]] Call& at(size_t place) { return calls_.at(place); }
+  // It leaves out the claims of idle workers, except for the first one of each queue.
   [[nodiscard]] std::vector<Call> ExploredCalls() const;
   // The time at which a command has last done something that it had not done before.
   [[nodiscard]] Time progress_time() const { return progress_time_; }

@@ -41,7 +41,8 @@ DEFINE_bool(one_way, false, "cut or delay only the data from A to B");
 DEFINE_bool(json, false, "print the status as JSON");
 DEFINE_string(time, "10m", "TIME: the duration of the random schedule");
 DEFINE_string(interval, "10s",
-              "TIME: the mean length of a random fault, and of the pause after it");
+              "TIME: the mean length of a random fault, and of the pause after it; an outage lasts "
+              "four times as long");
 DEFINE_uint64(seed, 0, "N: repeat the random schedule that has printed this seed");
 DEFINE_string(faults, "",
               "LIST: the faults that random or explore may use, such as cut,freeze or pause");

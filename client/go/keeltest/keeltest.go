@@ -1,4 +1,5 @@
-// Package keeltest gives a test a Keel cluster of its own, which it can break.
+// Package keeltest gives a test a Keel cluster of its own, which it can break. [Explore] instead
+// tries each fault at each call of a function.
 //
 //	func TestCheckout(t *testing.T) {
 //		cluster := keeltest.Start(t, 3)
@@ -30,30 +31,19 @@ type Sandbox struct {
 	// Endpoints has the addresses of the members n1, n2 and so on.
 	Endpoints []string
 
-	t       testing.TB
-	program string
+	t testing.TB
 }
 
 // Start starts an empty cluster of 1, 3 or 5 members, and passes the flags to each keeld. It returns
 // when the cluster serves. The cluster stops at the end of the test, or if the process dies.
 func Start(t testing.TB, members int, flags ...string) *Sandbox {
 	t.Helper()
-	s := &Sandbox{t: t, program: filepath.Join(os.Getenv("KEEL_BIN"), "keel-sandbox")}
-	arguments := append([]string{"start", "--fixture", "--nodes", strconv.Itoa(members), "--"}, flags...)
-	process := exec.Command(s.program, arguments...)
-	input, err := process.StdinPipe()
-	s.check(err)
-	pipe, err := process.StdoutPipe()
-	s.check(err)
-	process.Stderr = process.Stdout
-	if err := process.Start(); err != nil {
-		t.Fatalf("%v: install keel-sandbox, or set KEEL_BIN to its folder", err)
-	}
+	s := &Sandbox{t: t}
+	process, input, output := launch(t, append([]string{"start", "--fixture", "--nodes", strconv.Itoa(members), "--"}, flags...))
 	t.Cleanup(func() {
 		input.Close() // the sandbox stops when its input ends
 		_ = process.Wait()
 	})
-	output := bufio.NewReader(pipe)
 	line, _ := output.ReadString('\n')
 	if !strings.HasPrefix(line, "127.") {
 		input.Close()
@@ -69,7 +59,7 @@ func (s *Sandbox) Client(config keel.Config) *keel.Client {
 	s.t.Helper()
 	config.Endpoints = s.Endpoints
 	client, err := keel.New(config)
-	s.check(err)
+	must(s.t, err)
 	s.t.Cleanup(func() { client.Close() })
 	return client
 }
@@ -108,16 +98,35 @@ func (s *Sandbox) Heal() {
 func (s *Sandbox) Run(command string) string {
 	s.t.Helper()
 	_, port, _ := strings.Cut(s.Endpoints[0], ":")
-	output, err := exec.Command(s.program, strings.Fields("--port="+port+" "+command)...).CombinedOutput()
+	output, err := sandboxCommand(strings.Fields("--port=" + port + " " + command)).CombinedOutput()
 	if err != nil {
 		s.t.Fatalf("%s: %v: %s", command, err, output)
 	}
 	return strings.TrimSpace(string(output))
 }
 
-func (s *Sandbox) check(err error) {
-	s.t.Helper()
+func sandboxCommand(arguments []string) *exec.Cmd {
+	return exec.Command(filepath.Join(os.Getenv("KEEL_BIN"), "keel-sandbox"), arguments...)
+}
+
+// launch starts keel-sandbox, and returns it with its input and its output.
+func launch(t testing.TB, arguments []string) (*exec.Cmd, io.WriteCloser, *bufio.Reader) {
+	t.Helper()
+	process := sandboxCommand(arguments)
+	input, err := process.StdinPipe()
+	must(t, err)
+	output, err := process.StdoutPipe()
+	must(t, err)
+	process.Stderr = process.Stdout
+	if err := process.Start(); err != nil {
+		t.Fatalf("%v: install keel-sandbox, or set KEEL_BIN to its folder", err)
+	}
+	return process, input, bufio.NewReader(output)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
 	if err != nil {
-		s.t.Fatal(err)
+		t.Fatal(err)
 	}
 }

@@ -1,6 +1,8 @@
-"""A cluster for your tests, which they can break.
+"""Tests with faults: `explore` tries each fault at each call, and a `Sandbox` is broken by hand.
 
-Under pytest, use the fixtures `keel_cluster` and `keel_member`. Elsewhere:
+Under pytest, use the fixtures `keel_explore`, `keel_cluster` and `keel_member`. Elsewhere:
+
+    print(keel.testing.explore(setup=open_account, program=checkout, check=assert_one_charge))
 
     with keel.testing.Sandbox() as cluster:
         client = cluster.client()
@@ -15,16 +17,19 @@ from __future__ import annotations
 
 import contextlib
 import importlib.util
+import inspect
 import os
 import pathlib
 import subprocess
+import threading
+import traceback
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from ._client import Client
 
-__all__ = ["Sandbox", "SandboxError"]
+__all__ = ["Sandbox", "SandboxError", "explore"]
 
 
 class SandboxError(RuntimeError):
@@ -46,6 +51,82 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=lambda: [each.close() for each in _inputs])
 
 
+def _start(*arguments: str) -> subprocess.Popen[str]:
+    """The sandbox stops when its input ends, so also if this process is killed."""
+    command, pipe = [_find_program(), *arguments], subprocess.PIPE
+    try:
+        process = subprocess.Popen(
+            command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, errors="replace"
+        )
+    except OSError as error:
+        raise SandboxError(
+            f"cannot run {command[0]}: {error.strerror}; install the wheel or the Debian "
+            "package keel-sandbox, or set KEEL_BIN to the folder of the program"
+        ) from None
+    _inputs.add(process.stdin)
+    return process
+
+
+def explore(
+    *,
+    setup: Callable[[Client], object] | None = None,
+    program: Callable[[Client], object],
+    rival: Callable[[Client], object] | None = None,
+    check: Callable[[Client], None],
+    flags: Iterable[str] = (),
+    **options: Any,
+) -> str:
+    """Runs the functions once for each call of the program and each fault, and returns the report.
+
+    Each function gets a new client, and fails if it raises anything or returns False. The runs
+    follow one another, so the functions may share variables that the setup resets. The program and
+    the rival can overlap, on two threads.
+
+    Args:
+        setup: Stores the data that the program needs.
+        program: One of its calls gets a fault. If it fails, it is called once more.
+        rival: Another client that wants the same data. It may fail.
+        check: Asserts that the data is right after the run, and returns nothing.
+        flags: Flags for `keel-sandbox explore`, such as "--faults=pause".
+        options: For each `Client`. To confirm a finding can take as long as its `timeout`.
+
+    Raises:
+        AssertionError: A check has failed. The message is the report.
+        SandboxError: Nothing could be explored, for example because a run without a fault fails.
+    """
+    __tracebackhide__ = True  # pytest then shows the line of the test
+    optional = {role: each for role, each in (("setup", setup), ("rival", rival)) if each}
+    functions = {"program": program, "check": check, **optional}
+    for role, function in functions.items():
+        if not callable(function) or inspect.iscoroutinefunction(function):
+            raise TypeError(f"the {role} must be a function without async, not {function!r}")
+    process, report, lock = _start("explore", "--fixture", *flags, *optional), "", threading.Lock()
+
+    def call(number: str, role: str, endpoint: str) -> None:
+        outcome = "ok"
+        try:
+            with Client(endpoint, **options) as client:
+                result = functions[role](client)
+            if result is False or (role == "check" and result is not None):
+                outcome = f"failed the {role} has returned {result!r}: use assert or raise instead"
+        except BaseException as error:  # pytest.fail raises no Exception
+            frames = traceback.extract_tb(error.__traceback__)
+            place = "".join(f"{each.filename}:{each.lineno}: " for each in frames[1:2])
+            outcome = f"failed {place}{type(error).__name__}: {error}".replace("\n", "\v")
+        with lock, contextlib.suppress(OSError, ValueError):  # the sandbox may have ended
+            print(number, outcome, file=process.stdin, flush=True)
+
+    with contextlib.suppress(BrokenPipeError), process:
+        for line in process.stdout or ():
+            if line.startswith("@start "):
+                threading.Thread(target=call, args=line.split()[1:], daemon=True).start()
+            else:
+                report += line
+    if process.wait() != 0:
+        raise (AssertionError if process.returncode == 1 else SandboxError)(report.strip())
+    return report.strip()
+
+
 class Sandbox:
     """Runs an empty cluster on free ports, until `close` or the end of this process.
 
@@ -63,20 +144,8 @@ class Sandbox:
     def __init__(self, members: int = 3, flags: Iterable[str] = ()) -> None:
         self._program = _find_program()
         self._clients = contextlib.ExitStack()
-        command = [self._program, "start", "--fixture", f"--nodes={members}", "--", *flags]
-        pipe = subprocess.PIPE
-        try:
-            # The sandbox stops when its input ends, so also if this process is killed.
-            self._process = subprocess.Popen(
-                command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True
-            )
-        except OSError as error:
-            raise SandboxError(
-                f"cannot run {self._program}: {error.strerror}; install the wheel or the Debian "
-                "package keel-sandbox, or set KEEL_BIN to the folder of the program"
-            ) from None
+        self._process = _start("start", "--fixture", f"--nodes={members}", "--", *flags)
         assert self._process.stdout is not None
-        _inputs.add(self._process.stdin)
         try:
             self.endpoints: str = self._process.stdout.readline().strip()
             if not self.endpoints.startswith("127."):

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import keel
-from keel.testing import Sandbox, SandboxError
+from keel.testing import Sandbox, SandboxError, explore
 from tests.support.adaptive_timeout import wait_for
 
 PATIENT = {"timeout": 120, "connect_timeout": 120}
@@ -93,3 +93,43 @@ def test_a_failed_start_says_why(monkeypatch):
     monkeypatch.setenv("KEEL_BIN", "/nowhere")
     with pytest.raises(SandboxError, match="install the wheel"):
         Sandbox()
+
+
+def explore_payments(pay):
+    """The program and the rival each pay once. Only one fault is tried, to keep the test short."""
+
+    def check(client):
+        if (balance := client.get("balance", int)) != 40:
+            pytest.fail(f"wrong balance:\n{balance} is left")
+
+    return explore(
+        setup=lambda client: client.put("balance", 100),
+        program=lambda client: pay(client, "first"),
+        rival=lambda client: pay(client, "second"),
+        check=check,
+        flags=["--faults=kill-after"],
+        **PATIENT,
+    )
+
+
+def test_an_exploration_finds_a_payment_that_is_charged_twice():
+    with pytest.raises(AssertionError, match=r"wrong balance:\n *10 is left"):
+        explore_payments(lambda client, order: client.add("balance", -30))
+
+
+def test_an_exploration_passes_a_payment_that_is_recorded_with_its_charge():
+    def pay(client, order):
+        charge = [keel.Add("balance", -30), keel.Put(order, "paid")]
+        client.txn(when=[keel.missing(order)], then=charge)
+
+    assert "PASSED" in explore_payments(pay)
+
+
+def test_an_exploration_refuses_a_check_that_cannot_fail():
+    async def never_awaited(client):
+        pass
+
+    with pytest.raises(TypeError, match="without async"):
+        explore(program=print, check=never_awaited)
+    with pytest.raises(SandboxError, match="use assert"):
+        explore(program=lambda client: client.put("a", 1), check=lambda client: 0, **PATIENT)

@@ -142,7 +142,7 @@ def run_tests(cluster, pattern, **env):
 # Some checks ask who leads, so a busy machine must not cause an election.
 @pytest.mark.cluster(extra=["--election-timeout=5000"])
 def test_the_whole_api_works_with_healthy_members(cluster):
-    run_tests(cluster, "-UndoModel.*:RefusedCertificate.*:SandboxTest.*:Traced.*:NoQuorum.*")
+    run_tests(cluster, "-UndoModel.*:RefusedCertificate.*:SandboxTest.*:ExploreTest.*:Traced.*:NoQuorum.*")
 
 
 def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
@@ -150,6 +150,13 @@ def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
     with Program("client_live_test", "--gtest_filter=SandboxTest.*", env={"KEEL_BIN": folder}) as program:
         program.expect_success()
         assert "[  PASSED  ] 2 tests" in program.output
+
+
+def test_an_exploration_in_googletest_finds_a_bug_and_passes_its_twin():
+    folder = os.path.dirname(program_path("keel-sandbox"))
+    with Program("client_live_test", "--gtest_filter=ExploreTest.*", env={"KEEL_BIN": folder}) as program:
+        program.expect_success()
+        assert "[  PASSED  ] 3 tests" in program.output
 
 
 @pytest.mark.cluster(make=TlsCluster, nodes=1)

@@ -64,6 +64,17 @@ public final class KeelSandbox implements AutoCloseable {
     }
   }
 
+  /**
+   * Runs the functions once for each call of the program and each fault, and prints the report. It
+   * needs no started sandbox, because each run gets a new member.
+   *
+   * @throws AssertionError with the report, if a check has failed
+   * @throws IllegalStateException if nothing could be explored
+   */
+  public static void explore(Exploration test) {
+    test.run();
+  }
+
   /** Returns the addresses of the members, separated by commas. */
   public String endpoints() {
     return endpoints;
@@ -132,7 +143,7 @@ public final class KeelSandbox implements AutoCloseable {
     }
   }
 
-  private static Process launch(List<String> first, String... rest) {
+  static Process launch(List<String> first, String... rest) {
     String folder = Objects.requireNonNullElse(System.getenv("KEEL_BIN"), "");
     List<String> words = new ArrayList<>(List.of(Path.of(folder, "keel-sandbox").toString()));
     words.addAll(first);

@@ -18,6 +18,7 @@ import pytest
 from tests.support import pages
 from tests.support.cluster import ENVIRONMENT
 from tests.support.settings import BUILD, ROOT, program_path
+from tests.system.docs.partitions_test import ONLY_THE_KILL
 from tests.system.release.tools import fetch_from_conda
 
 pytestmark = [pytest.mark.xdist_group("sdk_package"), pytest.mark.timeout(2400)]
@@ -191,7 +192,7 @@ def with_sandbox():
 def test_the_starter_runs_and_passes_its_test(prefix, cluster):
     out = build(ROOT / "examples/starter", "starter", f"-DCMAKE_PREFIX_PATH={prefix}", f"-DCMAKE_CXX_FLAGS={' '.join(STRICT)}")
     assert [run_on(cluster, out / "shop", checkout) for checkout in "aab"] == [f"order {number} is shipped\n" for number in (1, 1, 2)]
-    assert "1 test" in run(out / "shop_test", env=with_sandbox())
+    assert "PASSED  ] 3 tests" in run(out / "shop_test", env=with_sandbox())
 
 
 @pytest.mark.parametrize("is_fixed, outcome", [(False, "Which is: 40"), (True, "PASSED  ] 1 test")])
@@ -199,7 +200,8 @@ def test_the_checkout_of_the_guide_on_partitions_charges_twice_until_it_is_fixed
     test, fix = (block.text for block in pages.read("docs/guides/partitions.md") if block.language == "cpp")
     if is_fixed:
         test = re.sub(r"^keel::Status Checkout.*?^}\n", lambda _: fix, test, flags=re.MULTILINE | re.DOTALL)
-    # A starved machine needs more time for the first contact.
-    test = test.replace("Connect()", "Connect({.first_contact_timeout = std::chrono::minutes(1)})")
+    # A starved machine needs longer timeouts.
+    test = test.replace("seconds(3)", "minutes(1), .first_contact_timeout = std::chrono::minutes(1)")
     program = compile_with_pkg_config(prefix, write(PACKAGE / f"checkout_{is_fixed}.cc", test), "-lgtest", "-lgtest_main")
-    assert outcome in subprocess.run([program], env=with_sandbox(), capture_output=True, text=True, check=False).stdout
+    variables = with_sandbox() | ({} if is_fixed else ONLY_THE_KILL)
+    assert outcome in subprocess.run([program], env=variables, capture_output=True, text=True, check=False).stdout

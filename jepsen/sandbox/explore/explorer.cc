@@ -31,7 +31,10 @@ bool HasPassed(const Outcome& outcome) { return outcome.status.ok() && !outcome.
 // If the check is silent, only the fault tells one failure from another.
 std::string SymptomOf(const Outcome& outcome) {
   const std::string& output = outcome.outputs.at(Role::kCheck);
-  return Trim(output).empty() ? std::string(WordsOf(outcome.options.plan->fault).name) : output;
+  if (Trim(output).empty()) return std::string(WordsOf(outcome.options.plan->fault).name);
+  // Stack traces have addresses, and messages may name the run's directory.
+  static const std::regex kOfOneRun("0x[0-9a-f]{1,16}|goroutine [0-9]{1,9}|/[0-9]{1,9}/files");
+  return std::regex_replace(output, kOfOneRun, "");
 }
 
 // Each run has other leases, whose ids end the keys of locks, and another port for its server.
@@ -90,7 +93,8 @@ class Explorer {
         "\n" + DescribeGaps(calls) + "\n" +
         (findings_ == 0 ? "PASSED: no bug is found" : "FAILED: " + CountOf(findings_, "finding")) +
         " with " + CountOf(judged, "fault") + " at " + CountOf(calls.size(), "call") + " (" +
-        CountOf(scheduler_.run_count(), "run") + " in " + ShowSeconds(Now() - began) + ").\n");
+        CountOf(scheduler_.run_count(), "run") + " with all repetitions, in " +
+        ShowSeconds(Now() - began) + ").\n");
     return findings_ == 0;
   }
 
@@ -299,7 +303,7 @@ class Explorer {
     }
     Print(std::string(words.effect) + "\n" + (caveat.empty() ? "" : "  " + caveat + "\n") +
           DescribeRun(outcome, Detail::kFinding) + "  Replay: " + MakeReplayLine(plan) +
-          "\n  Remedy: " + remedy + "\n");
+          "\n  Remedy: " + std::string(words.remedy) + "\n          " + remedy + "\n");
   }
 
   [[nodiscard]] std::string MakeReplayLine(const Plan& plan) const {

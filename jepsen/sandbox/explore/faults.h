@@ -28,26 +28,37 @@ struct FaultWords {
   Fault fault;
   std::string_view name;  // also a heading of docs/guides/common_bugs.md
   std::string_view effect;
+  std::string_view remedy;
 };
 
 inline constexpr std::array<FaultWords, 10> kFaults = {{
     {Fault::kLostReply, "lost-reply",
-     "The write takes effect, but the program learns only that its outcome is unknown."},
+     "The write takes effect, but the program learns only that its outcome is unknown.",
+     "Record the request in the same transaction as its effect, and look for that record."},
     {Fault::kLostRequest, "lost-request",
-     "The write has no effect, and the program learns only that its outcome is unknown."},
-    {Fault::kRefused, "refused", "The cluster is unavailable, so the call fails without effect."},
+     "The write has no effect, and the program learns only that its outcome is unknown.",
+     "Take an unknown outcome for neither success nor failure; repeat the write safely."},
+    {Fault::kRefused, "refused", "The cluster is unavailable, so the call fails without effect.",
+     "Pass the error on, and leave no work half done."},
     {Fault::kLate, "late",
-     "The write times out. It is still under way, and arrives before the program's next write."},
+     "The write times out. It is still under way, and arrives before the program's next write.",
+     "Give the write a condition, because a read cannot prove that it has failed."},
     {Fault::kVeryLate, "very-late",
-     "The write times out. It is still under way, and arrives after all other writes."},
-    {Fault::kKillBefore, "kill-before", "The program is killed before this call has any effect."},
+     "The write times out. It is still under way, and arrives after all other writes.",
+     "Give the write a condition that is false once a newer write has happened."},
+    {Fault::kKillBefore, "kill-before", "The program is killed before this call has any effect.",
+     "Join the steps in one transaction, or order them so that a second start completes them."},
     {Fault::kKillAfter, "kill-after",
-     "The write takes effect, and the program is killed before it gets the reply."},
-    {Fault::kPause, "pause", "The program pauses before this call, while others go on."},
+     "The write takes effect, and the program is killed before it gets the reply.",
+     "Join the steps in one transaction, or order them so that a second start completes them."},
+    {Fault::kPause, "pause", "The program pauses before this call, while others go on.",
+     "Let the write check that the data it has read, or its lock, is still the same."},
     {Fault::kStaleWatch, "stale-watch",
-     "After this call the rival runs, and the program's watches get its changes only later."},
+     "After this call the rival runs, and the program's watches get its changes only later.",
+     "Let the write check the revision of the cached data, because a watch may lag."},
     {Fault::kCompacted, "compacted",
-     "The watch falls behind. It ends as compacted, without the changes since its start."},
+     "The watch falls behind. It ends as compacted, without the changes since its start.",
+     "Read the keys again, and watch from the revision of that read."},
 }};
 
 [[nodiscard]] inline const FaultWords& WordsOf(Fault fault) {

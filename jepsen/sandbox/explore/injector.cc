@@ -73,6 +73,9 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
   // The same name can stand for a read in one run, and for a write in another.
   if (!Fits(fault(), call, /*has_rival=*/true)) return;
   call.has_fault = true;
+  if (FailsCall(fault()))
+    call.failure = fault() == Fault::kRefused ? "unavailable" : "outcome unknown";
+  if (IsLate(fault())) exchange->call.reset();  // Its result belongs to a later moment.
   target_ = exchange;
   attempts_.insert(exchange);
   stage_ = fault() == Fault::kKillBefore || fault() == Fault::kPause ? Stage::kDue : Stage::kActive;

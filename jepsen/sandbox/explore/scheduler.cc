@@ -12,6 +12,7 @@ namespace {
 
 constexpr auto kSchedulerTick = std::chrono::milliseconds(3);
 constexpr auto kProgressInterval = std::chrono::seconds(10);
+constexpr size_t kHangLinesMax = 30;
 constexpr size_t kWaitingRunsMax = 12;
 // A member allocates about 200 MiB for its log and its reserve, and wants free space beside that.
 constexpr uintmax_t kBytesPerMember = uintmax_t{512} << 20;
@@ -64,8 +65,12 @@ Result<std::vector<Outcome>> Scheduler::Execute(const std::vector<RunOptions>& r
     std::erase_if(started, [&](Job& job) {
       if (job.outcome.wait_for(Duration()) != std::future_status::ready) return false;
       const Outcome& outcome = outcomes[job.place] = job.outcome.get();
-      if (outcome.status.code() == Code::kAborted)
-        status = FailedPrecondition(outcome.status.message());
+      if (outcome.status.code() == Code::kAborted) {
+        const std::optional<Plan>& plan = outcome.options.plan;
+        status = FailedPrecondition(outcome.status.message() +
+                                    (plan ? ", in the run " + plan->ToString() : "") + ":\n" +
+                                    outcome.trace.ToText(kHangLinesMax));
+      }
       done++;
       return true;
     });

@@ -54,7 +54,8 @@ std::string Trace::ToText(size_t lines_max) const {
     role.resize(kRoleColumns, ' ');
     text += (call.has_fault ? "  > " : "    ") + role + call.request.text +
             (call.is_polled ? " (polled)" : "") + (call.result.empty() ? "" : "  -> ") +
-            call.result + "\n";
+            call.result +
+            (call.failure.empty() ? "" : "  [the program gets: " + call.failure + "]") + "\n";
   }
   if (end == calls_.size()) return text;
   return text + "    (" + std::to_string(calls_.size() - end) + " later lines)\n";

@@ -20,6 +20,7 @@ struct Call {
   Request request;
   size_t count = 0;  // 1 for the role's first call with this name, and so on
   std::string result = {};
+  std::string failure = {};  // the error that a fault has shown to the program instead
   bool is_polled = false;
   bool has_found_no_task = false;
   bool has_fault = false;

@@ -74,7 +74,7 @@ def test_a_finding_shows_the_calls_the_check_and_a_line_that_replays_it(explore)
     assert findings(report) == ["kill-after at call 1", "kill-after at call 2", "kill-before at call 2"]
     assert "  > program  add balance -30  -> -30\n" in report and "the balance is -60" in report
     assert "Not tried: the faults lost-reply," in report and "which need a rival" in report
-    page, heading = re.search(r"Remedy: (.*)#(.*)", report).groups()
+    page, heading = re.search(r"Remedy: .*\n +(.*)#(.*)", report).groups()
     assert re.search(f"^#+ {heading}$", (ROOT / page).read_text(), re.MULTILINE)
     replayed = explore.finish(1, explore.start_line(re.search(r"Replay: (.*)", report)[1]))
     assert findings(replayed) == ["kill-after at call 1"]

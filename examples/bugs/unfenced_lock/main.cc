@@ -22,7 +22,7 @@ bool Fixed(const keel::Kv& kv, const keel::Lock& lock, const std::string& buyer)
 int main(int /*argc*/, char** argv) try {
   const auto sell = std::string_view(argv[1]) == "buggy" ? Buggy : Fixed;
   const std::string buyer = argv[2];
-  const keel::Client client({.timeout = std::chrono::seconds(3)});
+  const keel::Client client;
 
   const auto lock = OrThrow(keel::Lock::Acquire(client, "seats", {.ttl = std::chrono::seconds(3)}));
   if (OrThrow(client.Get<std::string>("seats/7")).value_or(buyer) != buyer) return 0;  // it is sold

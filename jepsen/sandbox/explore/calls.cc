@@ -58,7 +58,8 @@ Request ReadPut(const Put& put) {
 }
 
 Request ReadRange(const etcdserverpb::RangeRequest& range) {
-  return Make(Access::kRead, "get", ShowKey(range.key(), range.range_end()));
+  return Make(Access::kRead, range.count_only() ? "count" : "get",
+              ShowKey(range.key(), range.range_end()));
 }
 
 Request ReadDelete(const etcdserverpb::DeleteRangeRequest& range) {

@@ -16,15 +16,16 @@ namespace {
 
 // One bug often fails many runs, and each of them may take a timeout to confirm.
 constexpr size_t kFindingsMax = 12;
+constexpr int kTriesMax = 3;
 
 void Print(const std::string& text) {
   std::fputs(text.c_str(), stdout);
   std::fflush(stdout);
 }
 
-bool IsFailure(const Outcome& outcome) {
-  return outcome.status.ok() && outcome.has_fault && outcome.has_failed;
-}
+bool HasVerdict(const Outcome& outcome) { return outcome.status.ok() && outcome.has_fault; }
+
+bool IsFailure(const Outcome& outcome) { return HasVerdict(outcome) && outcome.has_failed; }
 
 bool HasPassed(const Outcome& outcome) { return outcome.status.ok() && !outcome.has_failed; }
 
@@ -74,8 +75,8 @@ class Explorer {
     const std::vector<RunOptions> runs = PlanRuns(calls);
     if (!options_.replay) {
       Print("Without a fault, the check passes, and the program makes " +
-            CountOf(calls.size(), "call") + ":\n" + DescribeCalls(calls) + "Trying " +
-            CountOf(runs.size(), "fault") + ", each in a run of its own.\n");
+            CountOf(calls.size(), "call") + ":\n" + DescribeCalls(calls, /*has_names=*/false) +
+            "Trying " + CountOf(runs.size(), "fault") + ", each in a run of its own.\n");
     }
     KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, scheduler_.Execute(runs, options_.jobs));
     if (options_.replay) {
@@ -83,12 +84,15 @@ class Explorer {
             DescribeRun(outcomes[0], Detail::kAll));
     }
     for (const std::string& notice : ListNotices(outcomes)) notices_.push_back(notice);
-    const auto judged = static_cast<size_t>(std::ranges::count_if(
-        outcomes, [](const Outcome& each) { return each.status.ok() && each.has_fault; }));
+    const auto judged = static_cast<size_t>(std::ranges::count_if(outcomes, HasVerdict));
     std::erase_if(outcomes, [](const Outcome& each) { return !IsFailure(each); });
     KEEL_RETURN_IF_ERROR(Confirm(SortByNovelty(outcomes)));
     for (const std::string& notice : notices_) Print("\nNotice: " + notice + "\n");
-    if (judged == 0) return FailedPrecondition("no run with a fault has got a verdict");
+    if (judged == 0) {
+      return FailedPrecondition(
+          "no run with a fault has got a verdict. The program's calls are:\n" +
+          DescribeCalls(calls, /*has_names=*/true));
+    }
     Print(
         "\n" + DescribeGaps(calls) + "\n" +
         (findings_ == 0 ? "PASSED: no bug is found" : "FAILED: " + CountOf(findings_, "finding")) +
@@ -210,7 +214,7 @@ class Explorer {
     if (options_.replay) gaps.emplace_back("all other runs");
     if (!left_out.empty()) gaps.push_back("the faults " + Join(left_out, ", "));
     if (!options_.test.Has(Role::kRival))
-      gaps.emplace_back("races and stale watches, which need a rival");
+      gaps.emplace_back("races with other clients, which need a rival");
     if (std::ranges::any_of(calls, &Call::is_polled))
       gaps.emplace_back("the later rounds of polls");
     if (!options_.is_real_time)
@@ -247,18 +251,31 @@ class Explorer {
     return {};
   }
 
+  // A program with threads may miss its call, or its race, in one run.
+  Result<std::vector<Outcome>> Retry(const std::vector<RunOptions>& runs, size_t jobs,
+                                     bool (*is_settled)(const Outcome&)) {
+    KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, scheduler_.Execute(runs, jobs));
+    for (Outcome& outcome : outcomes) {
+      for (int tries = 1; tries < kTriesMax && !is_settled(outcome); tries++) {
+        KEEL_ASSIGN_OR_RETURN(const auto again, scheduler_.Execute({outcome.options}, 1));
+        outcome = again[0];
+      }
+    }
+    return outcomes;
+  }
+
   Status ConfirmBatch(const std::vector<Outcome>& failures) {
     std::vector<RunOptions> runs;
     for (const Outcome& failure : failures) {
       runs.push_back(failure.options);
       runs.back().restarts_before_ttls = !options_.is_real_time;
     }
-    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, scheduler_.Execute(runs, 1));
+    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, Retry(runs, 1, IsFailure));
     std::vector<const Outcome*> hasty;
     runs.clear();
     for (size_t at = 0; at < alone.size(); at++) {
       if (!IsFailure(alone[at])) {
-        NoteUnconfirmed(failures[at], "when it ran again");
+        NoteUnconfirmed(alone[at], "when it ran again");
       } else if (!failures[at].has_taken_shortcut) {
         Report(failures[at]);
       } else {
@@ -269,7 +286,7 @@ class Explorer {
     if (runs.empty()) return {};
     Print("\nConfirming " + CountOf(runs.size(), "failure") +
           " with real waiting, which takes as long as the program's timeouts and leases.\n");
-    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, scheduler_.Execute(runs, options_.jobs));
+    KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, Retry(runs, options_.jobs, HasVerdict));
     for (size_t at = 0; at < real.size(); at++) {
       if (IsFailure(real[at]) && !real[at].has_outwaited_call) {
         Report(real[at]);
@@ -278,15 +295,18 @@ class Explorer {
                "The program would have to pause just before it sends this call, because the call's "
                "timeout is shorter than the pause. So the sandbox has ended the wait early.");
       } else {
-        NoteUnconfirmed(*hasty[at], "with real waiting");
+        NoteUnconfirmed(real[at], "with real waiting");
       }
     }
     return {};
   }
 
-  void NoteUnconfirmed(const Outcome& failure, const std::string& when) {
-    notices_.push_back("A failure is not confirmed: the run " + failure.options.plan->ToString() +
-                       " has failed at first, but not " + when + ".");
+  void NoteUnconfirmed(const Outcome& again, const std::string& when) {
+    const std::string reason = !again.status.ok() ? ", because " + again.status.message()
+                               : again.has_fault  ? ""
+                                                  : ", because the program has not made that call";
+    notices_.push_back("A failure is not confirmed: the run " + again.options.plan->ToString() +
+                       " has failed at first, but not " + when + reason + ".");
   }
 
   // A run whose check says the same as an earlier one probably shows the same bug.

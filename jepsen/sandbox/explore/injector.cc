@@ -58,6 +58,7 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
     attempts_.insert(exchange);
     return;
   }
+  if (FollowsLateWrite(*exchange)) SendLateWrite();
   const Trace::Added added = options_.trace->Add(
       exchange->role, request,
       request.access == Access::kRead ? exchange->request_bytes : SequenceOf(*exchange));
@@ -158,7 +159,8 @@ Gatekeeper::Gates Injector::Decide(const ExchangePtr& exchange) {
       return is_attempt ? DecideFailure(exchange) : Gates();
     case Fault::kLate:
     case Fault::kVeryLate:
-      return is_attempt ? DecideFailure(exchange) : DecideBesideLateWrite(*exchange);
+      if (is_attempt) return DecideFailure(exchange);
+      return {.request = !FollowsLateWrite(*exchange) || !SendLateWrite()};
     case Fault::kKillBefore:
     case Fault::kKillAfter:
       return is_attempt ? Gates{.request = fault() == Fault::kKillAfter, .reply = false} : Gates();
@@ -208,17 +210,16 @@ Gatekeeper::Gates Injector::DecideFailure(const ExchangePtr& exchange) {
   return gates;
 }
 
-Gatekeeper::Gates Injector::DecideBesideLateWrite(const Exchange& exchange) {
-  const bool is_next_write = fault() == Fault::kLate && exchange.request.access == Access::kWrite &&
-                             !exchange.requests.empty();
-  return {.request = !is_next_write || !SendLateWrite()};
+bool Injector::FollowsLateWrite(const Exchange& exchange) const {
+  return has_begun() && fault() == Fault::kLate && IsProgram(exchange.role) &&
+         exchange.request.access == Access::kWrite && !exchange.requests.empty();
 }
 
 bool Injector::SendLateWrite() {
   if (!has_begun() || !IsLate(fault())) return false;
   if (!late_write_sent_) {
     late_write_sent_ = Now();
-    options_.trace->AddEvent("the late write arrives: " + target_->request.text);
+    target_->call = options_.trace->AddEvent("the late write arrives: " + target_->request.text);
   }
   if (target_->end || (target_->requests.empty() && !target_->upstream)) return false;
   return !target_->request.may_block || Now() < *late_write_sent_ + kBlockedWriteWait;

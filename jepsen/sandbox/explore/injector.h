@@ -68,7 +68,7 @@ class Injector final : public Gatekeeper {
   void OnWatchReply(const ExchangePtr& exchange);
   void EndWatch(const ExchangePtr& exchange);
   Gates DecideFailure(const ExchangePtr& exchange);
-  Gates DecideBesideLateWrite(const Exchange& exchange);
+  [[nodiscard]] bool FollowsLateWrite(const Exchange& exchange) const;
 
   const Options options_;
   Stage stage_ = Stage::kWaiting;

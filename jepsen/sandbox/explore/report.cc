@@ -41,10 +41,13 @@ std::string QuoteForShell(const std::vector<std::string>& words) {
   return Join(quoted, " ");
 }
 
-std::string DescribeCalls(const std::vector<Call>& calls) {
+std::string DescribeCalls(const std::vector<Call>& calls, bool has_names) {
   std::string text;
   for (size_t place = 0; place < std::min(calls.size(), kListedCallsMax); place++) {
-    text += "    " + calls[place].request.text + (calls[place].is_polled ? " (polled)\n" : "\n");
+    const Call& call = calls[place];
+    const std::string name = call.request.name + ":" + std::to_string(call.count) + "  ";
+    text += "    " + (has_names ? name : "") + call.request.text +
+            (call.is_polled ? " (polled)\n" : "\n");
   }
   return text + (calls.size() > kListedCallsMax ? "    ...\n" : "");
 }

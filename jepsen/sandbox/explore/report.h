@@ -12,7 +12,8 @@ namespace keel::jepsen::explore {
 [[nodiscard]] std::string CountOf(size_t count, const std::string& noun);
 // Returns the words of a command line, with the quotes that a shell needs.
 [[nodiscard]] std::string QuoteForShell(const std::vector<std::string>& words);
-[[nodiscard]] std::string DescribeCalls(const std::vector<Call>& calls);
+// With names, each line begins with the words by which --replay finds the call.
+[[nodiscard]] std::string DescribeCalls(const std::vector<Call>& calls, bool has_names);
 
 // Returns the fault and its call, in one line.
 [[nodiscard]] std::string NameRun(const Outcome& outcome);

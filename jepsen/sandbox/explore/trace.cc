@@ -30,7 +30,10 @@ Trace::Added Trace::Add(Role role, const Request& request, const std::string& id
   return {calls_.size() - 1, true};
 }
 
-void Trace::AddEvent(std::string text) { calls_.push_back({.request = {.text = std::move(text)}}); }
+size_t Trace::AddEvent(std::string text) {
+  calls_.push_back({.request = {.text = std::move(text)}});
+  return calls_.size() - 1;
+}
 
 std::vector<Call> Trace::ExploredCalls() const {
   std::vector<Call> explored;

@@ -37,7 +37,8 @@ class Trace {
   };
   // `identity` is the sequence number of a write in its session, if it has one, or all of a read.
   Added Add(Role role, const Request& request, const std::string& identity);
-  void AddEvent(std::string text);
+  // Returns its place.
+  size_t AddEvent(std::string text);
 
   [[nodiscard]] Call& at(size_t place) { return calls_.at(place); }
   // It leaves out the claims of idle workers, except for the first one of each queue.

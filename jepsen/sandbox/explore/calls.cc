@@ -82,8 +82,11 @@ Request ReadOperation(const api::RequestOp& op) {
   switch (op.request_case()) {
     case api::RequestOp::kRequestRange:
       return ReadRange(op.request_range());
-    case api::RequestOp::kRequestPut:
-      return ReadPut(op.request_put());
+    case api::RequestOp::kRequestPut: {
+      const api::PutRequest& put = op.request_put();
+      const bool renews = put.ignore_value() && put.ttl_ms() != 0;
+      return renews ? Make(Access::kRenewal, "renew", ShowKey(put.key())) : ReadPut(put);
+    }
     case api::RequestOp::kRequestDeleteRange:
       return ReadDelete(op.request_delete_range());
     case api::RequestOp::kRequestTxn:
@@ -152,9 +155,11 @@ Request ReadTxn(const api::TxnRequest& txn) {
           all.keys + "; else " + other.keys, all.text + "; else " + other.text};
 }
 
-// A library reads and watches the keys of a lock on its own schedule, as it renews a lease.
-Request UnlessOfLock(const std::string& key, Request request) {
-  if (key.starts_with(kLocksPrefix)) request.access = Access::kBackground;
+// A library reads and watches single keys of a lock on its own schedule, as it renews a lease.
+template <class Range>
+Request UnlessOfLock(const Range& range, Request request) {
+  if (range.key().starts_with(kLocksPrefix) && range.range_end().empty())
+    request.access = Access::kBackground;
   return request;
 }
 
@@ -163,7 +168,7 @@ Request ReadWatch(const etcdserverpb::WatchRequest& message) {
   if (!message.has_create_request()) return {};
   Request request = Make(Access::kWatch, "watch", ShowKey(create.key(), create.range_end()));
   request.start_revision = create.start_revision();
-  return UnlessOfLock(create.key(), request);
+  return UnlessOfLock(create, request);
 }
 
 Request Blocking(Request request) {
@@ -229,11 +234,11 @@ Request ReadRequest(std::string_view path, const std::string& bytes) {
     const auto txn = Parse<api::TxnRequest>(bytes);
     const Request request = ReadTxn(txn);
     if (request.access != Access::kRead || txn.success().empty()) return request;
-    return UnlessOfLock(txn.success(0).request_range().key(), request);
+    return UnlessOfLock(txn.success(0).request_range(), request);
   }
   if (path == kRangePath || path == "/etcdserverpb.KV/RangeStream") {
     const auto range = Parse<etcdserverpb::RangeRequest>(bytes);
-    return UnlessOfLock(range.key(), ReadRange(range));
+    return UnlessOfLock(range, ReadRange(range));
   }
   if (path == "/etcdserverpb.KV/Put") return ReadPut(Parse<etcdserverpb::PutRequest>(bytes));
   if (path == "/etcdserverpb.KV/DeleteRange") {
@@ -244,7 +249,7 @@ Request ReadRequest(std::string_view path, const std::string& bytes) {
     const int64_t ttl_s = Parse<etcdserverpb::LeaseGrantRequest>(bytes).ttl();
     return Make(kWrite, "grant-lease", "", "for " + std::to_string(ttl_s) + " s");
   }
-  if (path == "/v3lockpb.Lock/Lock") {
+  if (path == kLockPath) {
     return Blocking(Make(kWrite, "lock", ShowKey(Parse<v3lockpb::LockRequest>(bytes).name())));
   }
   if (path == "/v3electionpb.Election/Campaign") {

@@ -11,6 +11,7 @@ namespace keel::jepsen::explore {
 inline constexpr std::string_view kRangePath = "/etcdserverpb.KV/Range";
 inline constexpr std::string_view kKeelTxnPath = "/keel.api.KV/Txn";
 inline constexpr std::string_view kWatchPath = "/etcdserverpb.Watch/Watch";
+inline constexpr std::string_view kLockPath = "/v3lockpb.Lock/Lock";
 inline constexpr std::string_view kGrantPath = "/etcdserverpb.Lease/LeaseGrant";
 inline constexpr std::string_view kRevokePath = "/etcdserverpb.Lease/LeaseRevoke";
 inline constexpr std::string_view kKeepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";

@@ -85,9 +85,14 @@ class Explorer {
     }
     for (const std::string& notice : ListNotices(outcomes)) notices_.push_back(notice);
     const auto judged = static_cast<size_t>(std::ranges::count_if(outcomes, HasVerdict));
+    const bool is_unreliable = std::ranges::any_of(outcomes, [](const Outcome& each) {
+      return each.status.ok() && each.has_failed && !each.has_fault;
+    });
     std::erase_if(outcomes, [](const Outcome& each) { return !IsFailure(each); });
     KEEL_RETURN_IF_ERROR(Confirm(SortByNovelty(outcomes)));
     for (const std::string& notice : notices_) Print("\nNotice: " + notice + "\n");
+    if (is_unreliable && findings_ == 0)
+      return FailedPrecondition("the check sometimes fails without any fault: fix that first");
     if (judged == 0) {
       return FailedPrecondition(
           "no run with a fault has got a verdict. The program's calls are:\n" +
@@ -130,7 +135,9 @@ class Explorer {
     if (first.trace.ExploredCalls().empty()) return FailedPrecondition(DescribeSilence());
     options_.test.usual_times = first.times;
     const bool has_rival = options_.test.Has(Role::kRival);
-    if (has_rival && !first.ends.at(Role::kRival).is_ok) {
+    options_.test.calls_before_driver = first.has_called_before_driver;
+    options_.test.does_rival_succeed = has_rival && first.ends.at(Role::kRival).is_ok;
+    if (has_rival && !options_.test.does_rival_succeed) {
       notices_.push_back(
           "Even without a fault, the rival " + first.ends.at(Role::kRival).words +
           ". Its output ends with: " + Split(Trim(first.outputs.at(Role::kRival)), '\n').back());
@@ -268,14 +275,16 @@ class Explorer {
     std::vector<RunOptions> runs;
     for (const Outcome& failure : failures) {
       runs.push_back(failure.options);
-      runs.back().restarts_before_ttls = !options_.is_real_time;
+      runs.back().is_second_opinion = !options_.is_real_time;
     }
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, Retry(runs, 1, IsFailure));
     std::vector<const Outcome*> hasty;
     runs.clear();
     for (size_t at = 0; at < alone.size(); at++) {
       if (!IsFailure(alone[at])) {
-        NoteUnconfirmed(alone[at], "when it ran again");
+        NoteUnconfirmed(alone[at], failures[at].has_ended_ttl
+                                       ? "when the program started again before its TTLs had ended"
+                                       : "when it ran again");
       } else if (!failures[at].has_taken_shortcut) {
         Report(failures[at]);
       } else {
@@ -288,12 +297,12 @@ class Explorer {
           " with real waiting, which takes as long as the program's timeouts and leases.\n");
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, Retry(runs, options_.jobs, HasVerdict));
     for (size_t at = 0; at < real.size(); at++) {
-      if (IsFailure(real[at]) && !real[at].has_outwaited_call) {
+      if (IsFailure(real[at])) {
         Report(real[at]);
-      } else if (real[at].has_outwaited_call) {
+      } else if (real[at].has_outwaited_call && !hasty[at]->has_ended_ttl) {
         Report(*hasty[at],
-               "The program would have to pause just before it sends this call, because the call's "
-               "timeout is shorter than the pause. So the sandbox has ended the wait early.");
+               "The call's timeout is shorter than the lease or the claim, so the sandbox could "
+               "not wait for their end within the call. It has ended them early instead.");
       } else {
         NoteUnconfirmed(real[at], "with real waiting");
       }
@@ -302,9 +311,10 @@ class Explorer {
   }
 
   void NoteUnconfirmed(const Outcome& again, const std::string& when) {
-    const std::string reason = !again.status.ok() ? ", because " + again.status.message()
-                               : again.has_fault  ? ""
-                                                  : ", because the program has not made that call";
+    std::string reason;
+    if (again.has_outwaited_call) reason = ", because the call's timeout is shorter than the TTL";
+    if (!again.has_fault) reason = ", because the program has not made that call";
+    if (!again.status.ok()) reason = ", because " + again.status.message();
     notices_.push_back("A failure is not confirmed: the run " + again.options.plan->ToString() +
                        " has failed at first, but not " + when + reason + ".");
   }

@@ -31,6 +31,8 @@ bool Fits(Fault fault, const Call& call, bool has_rival) {
       return true;
     case Fault::kPause:
       return has_rival || call.has_holdings;
+    case Fault::kPauseAfter:
+      return has_rival && call.has_holdings_after && access != Access::kWatch;
     case Fault::kStaleWatch:
       return has_rival && call.has_watch;
     case Fault::kCompacted:

@@ -20,6 +20,7 @@ enum class Fault : uint8_t {
   kKillBefore,
   kKillAfter,
   kPause,
+  kPauseAfter,
   kStaleWatch,
   kCompacted,
 };
@@ -31,7 +32,7 @@ struct FaultWords {
   std::string_view remedy;
 };
 
-inline constexpr std::array<FaultWords, 10> kFaults = {{
+inline constexpr std::array<FaultWords, 11> kFaults = {{
     {Fault::kLostReply, "lost-reply",
      "The write takes effect, but the program learns only that its outcome is unknown.",
      "Record the request in the same transaction as its effect, and look for that record."},
@@ -53,6 +54,9 @@ inline constexpr std::array<FaultWords, 10> kFaults = {{
      "Join the steps in one transaction, or order them so that a second start completes them."},
     {Fault::kPause, "pause", "The program pauses before this call, while others go on.",
      "Let the write check that the data it has read, or its lock, is still the same."},
+    {Fault::kPauseAfter, "pause-after",
+     "The program pauses after this call, and then acts on its old reply.",
+     "Give the outside system a fencing token, or an id by which it knows a repetition."},
     {Fault::kStaleWatch, "stale-watch",
      "After this call the rival runs, and the program's watches get its changes only later.",
      "Let the write check the revision of the cached data, because a watch may lag."},
@@ -63,6 +67,9 @@ inline constexpr std::array<FaultWords, 10> kFaults = {{
 
 [[nodiscard]] inline const FaultWords& WordsOf(Fault fault) {
   return kFaults.at(static_cast<size_t>(fault));
+}
+[[nodiscard]] inline bool IsPause(Fault fault) {
+  return fault == Fault::kPause || fault == Fault::kPauseAfter;
 }
 [[nodiscard]] Result<Fault> ParseFault(const std::string& name);
 // A fault does not fit a call at which it could change nothing.

@@ -1,17 +1,20 @@
 #include "jepsen/sandbox/explore/holdings.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "api/errors/errors.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/keel/kv.pb.h"
+#include "api/v3lockpb/v3lock.pb.h"
 #include "base/bytes.h"
 
 namespace keel::jepsen::explore {
 namespace {
 
 constexpr int64_t kDefaultClaimMs = 30'000;
+constexpr auto kLeaseOfLock = std::chrono::seconds(60);
 constexpr size_t kRowNumberDigits = 20;
 
 // The limit keeps any TTL within the range of a Duration.
@@ -56,6 +59,15 @@ void Holdings::Note(const Exchange& exchange, bool is_reply_lost) {
     if (!lease.ParseFromString(reply)) return;
     holdings_.erase({.number = lease.id()});
     if (lease.ttl() > 0) Add({.number = lease.id()}, {DurationOfMs(lease.ttl() * 1'000)});
+  } else if (exchange.path == kLockPath) {
+    // The member grants a lease for a lock that has none, and names the key after it.
+    v3lockpb::LockRequest request;
+    v3lockpb::LockResponse lock;
+    if (!request.ParseFromString(exchange.request_bytes) || request.lease() != 0 ||
+        !lock.ParseFromString(reply))
+      return;
+    const std::string digits = lock.key().substr(lock.key().rfind('/') + 1);
+    Add({.number = std::strtoll(digits.c_str(), nullptr, 16)}, {kLeaseOfLock});
   } else if (exchange.path == kRevokePath) {
     etcdserverpb::LeaseRevokeRequest revoke;
     if (revoke.ParseFromString(exchange.request_bytes)) holdings_.erase({.number = revoke.id()});
@@ -102,13 +114,12 @@ void Holdings::NoteTxn(const api::TxnRequest& request, const api::TxnResponse& r
 }
 
 void Holdings::Add(const Id& id, Holding holding) {
-  holdings_.erase(id);
   if (holding.duration > wait_max_) {
     too_long_ = Describe(id, holding.duration);
-    return;
+  } else {
+    holding.end = Now() + holding.duration;
+    longest_ = std::max(longest_, holding.duration);
   }
-  holding.end = Now() + holding.duration;
-  longest_ = std::max(longest_, holding.duration);
   holdings_[id] = holding;
 }
 
@@ -152,7 +163,12 @@ Result<std::vector<std::string>> Holdings::Take(Which which, Member* member) {
   std::vector<std::string> descriptions;
   // Replies that arrive meanwhile change the map.
   for (const auto& [id, holding] : std::map(holdings_)) {
-    if (which != Which::kAll && (id.kind == Kind::kKey) != (which == Which::kKeys)) continue;
+    const bool is_short = holding.duration <= wait_max_;
+    const bool is_ownership = is_short && id.kind != Kind::kKey;
+    const bool is_chosen = which == Which::kAll || (which == Which::kShort && is_short) ||
+                           which == (is_ownership ? Which::kOwnership : Which::kOthers);
+    if (!is_chosen || (member == nullptr && !is_short)) continue;
+    has_taken_key_ |= id.kind == Kind::kKey;
     if (member != nullptr) KEEL_RETURN_IF_ERROR(EndNow(id, holding, member));
     holdings_.erase(id);
     descriptions.push_back(Describe(id, holding.duration));

@@ -19,24 +19,27 @@ namespace keel::jepsen::explore {
 
 class Holdings {
  public:
-  // A holding that lasts longer than `wait_max` never ends, because no run could wait for it.
+  // A holding that lasts longer than `wait_max` is called long, because no run can wait for it.
   explicit Holdings(Duration wait_max) : wait_max_(wait_max) {}
 
   // Learns from the newest reply of an exchange of the program. If the program never gets that
   // reply, it does not know of its claim.
   void Note(const Exchange& exchange, bool is_reply_lost);
 
-  [[nodiscard]] bool empty() const { return holdings_.empty(); }
+  // These three leave out the long ones.
+  [[nodiscard]] bool empty() const { return End() == Time(); }
   // The time at which the last one ends, if none is renewed.
   [[nodiscard]] Time End() const;
   [[nodiscard]] Duration longest() const { return longest_; }
   // Describes a holding that has lasted longer than `wait_max`, or is empty.
   [[nodiscard]] const std::string& too_long() const { return too_long_; }
 
-  enum class Which : uint8_t { kAll, kLeasesAndClaims, kKeys };
+  // A short lease or claim stands for an owner. The others may also stand for data with an expiry.
+  enum class Which : uint8_t { kAll, kShort, kOwnership, kOthers };
   // Forgets these holdings, and describes them. With a member, it first ends them there. That fails
   // if the program's user may not do so.
   Result<std::vector<std::string>> Take(Which which, Member* member);
+  [[nodiscard]] bool has_taken_key() const { return has_taken_key_; }
   // Ends the claims that the program does not know of. Returns whether there were any.
   bool EndLostClaims(Member* member);
 
@@ -64,6 +67,7 @@ class Holdings {
   std::map<Id, Holding> holdings_;
   Duration longest_{};
   std::string too_long_;
+  bool has_taken_key_ = false;
 };
 
 }  // namespace keel::jepsen::explore

@@ -11,6 +11,8 @@ namespace {
 
 // A member that cannot commit or confirm a request holds it for this time.
 constexpr auto kMemberRequestTimeout = std::chrono::seconds(5);
+// etcd's clients report their own deadline as another error than a member's, so a run waits for it.
+constexpr uint64_t kAwaitedTimeoutUsMax = 5'000'000;
 // A late request for a lock may wait for its holder, and then nobody waits for it.
 constexpr auto kBlockedWriteWait = std::chrono::seconds(1);
 
@@ -68,6 +70,7 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
   has_watch_ |= request.access == Access::kWatch;
   call.is_explored = true;
   call.has_holdings = !options_.holdings->empty();
+  call.has_holdings_after = true;  // until its reply says otherwise
   call.has_watch = has_watch_;
   const std::optional<Plan>& plan = options_.plan;
   if (!plan || request.name != plan->call_name || call.count != plan->call_count) return;
@@ -86,7 +89,7 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
 bool Injector::IsAttempt(const Exchange& exchange) const {
   if (!has_begun() || exchange.role != Role::kProgram || exchange.path != target_->path)
     return false;
-  if (!IsFailing() && !(is_due() && fault() == Fault::kPause)) return false;
+  if (!IsFailing() && !(is_due() && IsPause(fault()))) return false;
   if (target_->request.access == Access::kRead) {
     return exchange.request_bytes == target_->request_bytes;
   }
@@ -103,10 +106,14 @@ void Injector::OnReply(const ExchangePtr& exchange) {
   if (exchange->call) {
     Call& call = options_.trace->at(*exchange->call);
     call.result = DescribeReply(exchange->path, exchange->replies.back());
+    call.has_holdings_after = !options_.holdings->empty();
     call.has_found_no_task = HasFoundNoTask(exchange->path, exchange->replies.back());
   }
   if (IsProgram(exchange->role) && exchange->path == kWatchPath) return OnWatchReply(exchange);
-  if (is_target && stage_ == Stage::kActive && fault() == Fault::kStaleWatch) stage_ = Stage::kDue;
+  if (is_target && stage_ == Stage::kActive &&
+      (fault() == Fault::kStaleWatch || fault() == Fault::kPauseAfter)) {
+    stage_ = Stage::kDue;
+  }
 }
 
 void Injector::OnWatchReply(const ExchangePtr& exchange) {
@@ -165,9 +172,11 @@ Gatekeeper::Gates Injector::Decide(const ExchangePtr& exchange) {
     case Fault::kKillAfter:
       return is_attempt ? Gates{.request = fault() == Fault::kKillAfter, .reply = false} : Gates();
     case Fault::kPause:
+    case Fault::kPauseAfter:
       if (!is_due()) return {};
-      return {.request = !is_attempt && exchange->request.access != Access::kRenewal,
-              .reply = !is_watch};
+      return {
+          .request = serves_others_ && !is_attempt && exchange->request.access != Access::kRenewal,
+          .reply = !is_attempt && !is_watch};
     case Fault::kStaleWatch:
     case Fault::kCompacted:
       if (is_due()) return {.reply = !is_attempt && !is_watch};
@@ -193,6 +202,11 @@ Gatekeeper::Gates Injector::DecideFailure(const ExchangePtr& exchange) {
   }
   outage_time_ = Now();
   if (fault() == Fault::kLostReply && !exchange->end) return gates;
+  const bool is_lost = fault() == Fault::kLostReply || fault() == Fault::kLostRequest;
+  if (is_lost && SequenceOf(*exchange).empty() && exchange->timeout_us != 0 &&
+      exchange->timeout_us <= kAwaitedTimeoutUsMax) {
+    return gates;
+  }
   if (!options_.is_real_time) {
     exchange->Fail(!is_write    ? UnavailableAtOnce()
                    : is_refused ? RefusedAtOnce()

@@ -43,6 +43,8 @@ class Injector final : public Gatekeeper {
   // While this is true, the call waits for the run, which then calls Resume.
   [[nodiscard]] bool is_due() const { return stage_ == Stage::kDue; }
   void Resume();
+  // During a pause, lets the program make other calls, so that it can serve the rival.
+  void ServeOthers() { serves_others_ = true; }
   // Ends the fault's watch as compacted, and any later one that begins before `revision`.
   void Compact(int64_t revision);
   [[nodiscard]] bool holds_events() const { return stage_ == Stage::kHoldingEvents; }
@@ -78,6 +80,7 @@ class Injector final : public Gatekeeper {
   std::map<ExchangePtr, Watchers> watchers_;
   std::set<Role> callers_;
   bool has_watch_ = false;
+  bool serves_others_ = false;
   bool is_acknowledged_ = false;  // the session has moved past the call
   bool has_taken_shortcut_ = false;
   Time outage_time_;

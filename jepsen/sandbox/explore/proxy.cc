@@ -180,11 +180,13 @@ Result<std::string> Proxy::EndpointOf(Role role) {
   for (const MethodDescriptor* const method : ListMethods()) {
     const std::string path = "/" + method->service()->full_name() + "/" + method->name();
     port->methods.AddStreaming(path, [=, this](net::ServerCall call, const net::CallContext& of) {
-      return Begin({.role = role,
-                    .path = path,
-                    .metadata = CopyMetadata(of.metadata),
-                    .has_request_stream = method->client_streaming(),
-                    .client = call});
+      return Begin(
+          {.role = role,
+           .path = path,
+           .metadata = CopyMetadata(of.metadata),
+           .has_request_stream = method->client_streaming(),
+           .timeout_us = of.deadline_us - std::min(of.deadline_us, loop_->clock().MonotonicUs()),
+           .client = call});
     });
   }
   // Clients of the JSON gateway find its version there.

@@ -28,6 +28,7 @@ struct Exchange {
   net::Metadata metadata;
   bool has_request_stream = false;
   Time began = Now();
+  uint64_t timeout_us = 0;  // of a gRPC client; 0 means none
 
   Request request;  // the latest one
   std::string request_bytes;

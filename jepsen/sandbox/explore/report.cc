@@ -97,10 +97,10 @@ std::vector<std::string> ListNotices(const std::vector<Outcome>& outcomes) {
     }
     for (const std::string& hang : outcome.hangs)
       note("A command hangs: " + hang + ", and was killed");
-    if (outcome.has_rival_waited && fault == Fault::kPause) {
+    if (outcome.has_rival_waited && IsPause(fault)) {
       note("The rival waits for the paused program, so it could not run within the pause");
     }
-    if (!outcome.too_long.empty() && fault == Fault::kPause) {
+    if (!outcome.too_long.empty() && IsPause(fault)) {
       note("The end of " + outcome.too_long + " was not tried, because --max-wait is shorter");
     }
   }

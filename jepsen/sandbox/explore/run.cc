@@ -27,6 +27,10 @@ constexpr auto kExpiryDelay = seconds(1);
 constexpr int kIdleLooks = 6;
 constexpr auto kIdleLookInterval = milliseconds(10);
 constexpr auto kIdleWaitMax = seconds(10);
+constexpr auto kFirstCallWait = seconds(3);
+// In real time, a server gets this long to catch up, so that a retry after a pause is no bug.
+constexpr int kLaterChecks = 5;
+constexpr auto kLaterCheckInterval = seconds(1);
 
 class Run {
  public:
@@ -54,23 +58,22 @@ class Run {
     injector_.Finish();
     AwaitRival();
     WaitUntil([&] { return !injector_.SendLateWrite(); });
+    if (options_.is_second_opinion && !test_.Has(Role::kDriver))
+      EndHoldings(Holdings::Which::kOwnership);
     AwaitIdle();
   }
 
   void Check() {
     outcome_->has_failed = !RunToEnd(Role::kCheck);
+    if (outcome_->has_failed && injector_.has_begun() && test_.Has(Role::kDriver))
+      CheckAgainLater();
+    outcome_->has_ended_ttl = holdings_.has_taken_key();
     outcome_->has_fault = injector_.has_begun();
     outcome_->has_taken_shortcut |= injector_.has_taken_shortcut();
     outcome_->too_long = holdings_.too_long();
     outcome_->callers = injector_.callers();
     for (const auto& [role, running] : running_)
       outcome_->outputs[role] = running.command->Output();
-    // The program may have been right to wait, or to refuse its work.
-    const bool is_stuck = running_.contains(Role::kRestart) && !IsOk(Role::kRestart) &&
-                          (!test_.Has(Role::kDriver) || !IsOk(Role::kDriver));
-    if (outcome_->has_failed && is_stuck && !holdings_.too_long().empty()) {
-      Fail("the program's second start would have to wait for " + holdings_.too_long());
-    }
     // A verdict without a member says nothing about the program.
     if (const Status alive = member_->CheckRunning(); !alive.ok()) outcome_->status = alive;
   }
@@ -144,10 +147,16 @@ class Run {
       outcome_->ends[role] = running.is_stopped ? Command::End{false, "is killed"} : *end;
       outcome_->times[role] = Now() - running.began;
       if (role != Role::kSetup && role != Role::kCheck) Tell(Describe(role));
-      if (role != Role::kRival) continue;
+      if (role != Role::kRival || MustRepeatRival()) continue;
       std::ofstream marker(control_.directory + "/files/rival-has-ended");
       if (test_.Has(Role::kDriver) && !running_.contains(Role::kDriver)) rival_ran_ = "before";
     }
+  }
+
+  // A rival that is a client of the program fails while that does not serve yet.
+  [[nodiscard]] bool MustRepeatRival() const {
+    return test_.Has(Role::kDriver) && test_.does_rival_succeed && rival_ran_ == "during" &&
+           !IsOk(Role::kRival);
   }
 
   // A function cannot be killed, but it returns when all its calls fail.
@@ -182,6 +191,8 @@ class Run {
     Tell(outcome_->hangs.back());
     Stop(role);
     outcome_->ends[role].words = words;
+    if (!options_.plan)
+      Fail(Describe(role) + (role == Role::kProgram ? ": a server needs --drive" : ""));
     return false;
   }
 
@@ -196,8 +207,8 @@ class Run {
     if (Await(Role::kProgram)) return;
     if (!options_.plan) return Fail(Describe(Role::kProgram));
     Restart();
-    if (Await(Role::kRestart) || !options_.restarts_before_ttls) return;
-    if (!EndHoldings(Holdings::Which::kKeys)) return;
+    if (Await(Role::kRestart) || !options_.is_second_opinion) return;
+    if (!EndHoldings(Holdings::Which::kOthers)) return;
     Tell("the program is started again");
     RunToEnd(Role::kRestart);
   }
@@ -205,20 +216,37 @@ class Run {
   void Restart() {
     if (!outcome_->status.ok()) return;
     running_.at(Role::kProgram).command->Kill();  // Its children may have survived it.
-    const bool keeps_keys = options_.restarts_before_ttls;
-    EndHoldings(keeps_keys ? Holdings::Which::kLeasesAndClaims : Holdings::Which::kAll);
+    const bool keeps_keys = options_.is_second_opinion;
+    EndHoldings(keeps_keys ? Holdings::Which::kOwnership : Holdings::Which::kAll);
     Tell("the program is started again");
     Start(Role::kRestart);
     fault_ended_ = Now();
   }
 
   void Drive() {
-    AwaitIdle();
+    AwaitStart();
+    outcome_->has_called_before_driver = injector_.callers().contains(Role::kProgram);
     if (RunToEnd(Role::kDriver)) return;
     if (!options_.plan) return Fail(Describe(Role::kDriver));
-    AwaitIdle();
+    AwaitStart();
     Tell("the driver is started again");
     RunToEnd(Role::kDriver);
+  }
+
+  void AwaitStart() {
+    if (test_.calls_before_driver) {
+      WaitUntil([&] { return injector_.callers().contains(program()); },
+                test_.usual_times.empty() ? kFirstCallWait : kIdleWaitMax);
+    }
+    AwaitIdle();
+  }
+
+  void CheckAgainLater() {
+    outcome_->has_taken_shortcut |= !options_.is_real_time;
+    for (int i = 0; i < kLaterChecks && options_.is_real_time && outcome_->has_failed; i++) {
+      WaitUntil([] { return false; }, kLaterCheckInterval);
+      outcome_->has_failed = !RunToEnd(Role::kCheck);
+    }
   }
 
   // A server shows no other sign that it is ready, or has done its work.
@@ -245,6 +273,10 @@ class Run {
       EndHoldings(Holdings::Which::kAll);
     }
     Await(Role::kRival);
+    if (!MustRepeatRival()) return;
+    Tell("the rival is started again");
+    rival_ran_ = "after";
+    RunToEnd(Role::kRival);
   }
 
   // ---- faults ----
@@ -264,10 +296,10 @@ class Run {
       outcome_->has_taken_shortcut = true;
       Tell("the claim ends, because nobody knows of it");
     }
-    if (options_.restarts_before_ttls && program() == Role::kRestart && !HasEnded(foreground) &&
+    if (options_.is_second_opinion && program() == Role::kRestart && !HasEnded(foreground) &&
         Now() >
             std::max(fault_ended_, outcome_->trace.progress_time()) + PatienceWith(foreground)) {
-      EndHoldings(Holdings::Which::kKeys);
+      EndHoldings(Holdings::Which::kOthers);
     }
     if (!test_.Has(Role::kDriver) || program() == Role::kRestart || !HasEnded(program())) return;
     if (injector_.has_begun()) return Restart();
@@ -277,19 +309,23 @@ class Run {
   void ActOnFault() {
     const Fault fault = options_.plan->fault;
     if (fault == Fault::kKillBefore || fault == Fault::kKillAfter) return Stop(Role::kProgram);
-    if (fault == Fault::kPause) EndHoldings(Holdings::Which::kAll);
+    if (IsPause(fault)) EndHoldings(Holdings::Which::kShort);
+    if (test_.Has(Role::kDriver)) injector_.ServeOthers();
     if (test_.Has(Role::kRival)) {
       rival_ran_ = "during";
       Start(Role::kRival);
-      if (!WaitUntil([&] { return HasEnded(Role::kRival); }, PatienceWith(Role::kRival))) {
+      // It may have more work now than it has had after the program.
+      const Duration patience =
+          seconds(options_.is_real_time ? 10 : 2) + PatienceWith(Role::kRival);
+      if (!WaitUntil([&] { return HasEnded(Role::kRival); }, patience)) {
         outcome_->has_rival_waited = true;
         Tell("the rival waits for the program");
       }
     }
     if (fault == Fault::kCompacted) Compact();
-    if (fault != Fault::kPause) return;
+    if (!IsPause(fault)) return;
     outcome_->has_outwaited_call = injector_.HasGivenUp();
-    Tell("the pause ends, and the call goes on");
+    Tell(fault == Fault::kPause ? "the pause ends, and the call goes on" : "the pause ends");
   }
 
   // A watch can miss only revisions that exist. The member keeps its history for the check.

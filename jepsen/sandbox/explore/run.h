@@ -28,6 +28,8 @@ struct Test {
   Duration wait_max{};
   // The longest time of each command without a fault; empty until that is known.
   std::map<Role, Duration> usual_times = {};
+  bool does_rival_succeed = false;
+  bool calls_before_driver = true;  // the program makes a call before it gets any request
 
   [[nodiscard]] bool Has(Role role) const { return optional_roles.contains(role); }
 };
@@ -35,8 +37,9 @@ struct Test {
 struct RunOptions {
   std::optional<Plan> plan = {};
   bool is_real_time = false;
-  // The program's keys with a TTL outlast its restart, unless they keep it from its work.
-  bool restarts_before_ttls = false;
+  // Makes the other choice wherever the test leaves open whether something has expired yet. So the
+  // program's TTLs outlast its restart, unless they hinder it, and its leases end before the check.
+  bool is_second_opinion = false;
   // Runs that share this counter wait for each other before their checks, so that they overlap.
   std::atomic<int>* absent_runs = nullptr;
 };
@@ -50,7 +53,9 @@ struct Outcome {
   bool has_taken_shortcut = false;
   // The paused call has timed out. A program that pauses just before it would not see that.
   bool has_outwaited_call = false;
+  bool has_ended_ttl = false;
   bool has_rival_waited = false;
+  bool has_called_before_driver = false;
   std::vector<std::string> hangs = {};
   std::string too_long = {};  // a lease, claim or TTL that could not end
   Trace trace = {};

@@ -26,7 +26,8 @@ struct Call {
   bool has_fault = false;
   bool is_explored = false;   // the program has made it while it could get a fault
   bool has_holdings = false;  // the program has had a lease, a claim or a TTL at that time
-  bool has_watch = false;     // or has begun a watch
+  bool has_holdings_after = false;
+  bool has_watch = false;  // it has begun a watch
 };
 
 class Trace {

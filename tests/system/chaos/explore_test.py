@@ -125,19 +125,49 @@ def test_a_failure_that_needs_a_shortcut_is_no_finding(explore):
 
 @pytest.mark.languages("python")
 def test_a_pause_longer_than_the_timeout_of_its_call_still_finds_a_lost_update(explore):
+    """In real time the put times out, and the second start happens to repair the count."""
     program = explore.python("""
         with client.lock("counter", ttl=12):
             client.put("n", (client.get("n", int) or 0) + 1, timeout=6)
     """)
     report = explore(1, program, "--replay=pause:put:1", rival=program, check="keelctl get n | grep -x 2")
-    assert "a lease of 12 s ends" in report and "the call's timeout is shorter than the pause" in report
+    assert "a lease of 12 s ends" in report and "timeout is shorter than the lease" in report
+
+
+@pytest.mark.languages("python")
+def test_a_ttl_that_was_cut_short_is_no_finding(explore):
+    program = explore.python("""
+        if client.txn(when=[keel.missing("permit")], then=[keel.Put("permit", "", ttl=12)]):
+            with open(RUN / "permits", "a") as file:
+                print(time.time(), file=file)
+            client.get("k", timeout=6)
+    """)
+    report = explore(0, program, "--replay=pause:get:1", rival=program, check="""awk 'NR > 1 && $1 - last < 6 { exit 1 } { last = $1 }' "$KEEL_RUN_DIR/permits" """)
+    assert "has failed at first, but not with real waiting" in report
+
+
+def test_a_client_of_etcd_meets_its_own_deadline(explore):
+    report = explore(0, "etcdctl --command-timeout=4s put k v", "--replay=lost-reply:put:1", check="true")
+    assert "Error: context deadline exceeded" in report
+
+
+def test_a_lease_that_could_not_be_revoked_may_end_before_the_check(explore):
+    program = 'id=$(keelctl lease grant 100 | cut -d " " -f 2); keelctl put --lease=$id up yes; keelctl lease revoke $id; true'
+    assert "has failed at first" in explore(0, program, "--replay=refused:revoke-lease:1", check='test -z "$(keelctl get up)"')
+
+
+def test_a_server_that_starts_slowly_gets_its_rival_before_the_driver(explore):
+    explore(0, "sleep 0.5; keelctl watch k", "--faults=stale-watch", drive="true", rival="keelctl put k v", check="echo $KEEL_RIVAL_RAN >> orders")
+    assert "before" in (explore.folder / "orders").read_text()
 
 
 @pytest.mark.languages("python")
 @pytest.mark.parametrize("code", [
     'client.txn(when=[keel.missing("done")], then=[keel.Add("balance", -30), keel.Put("done", "", ttl=100)])',
     """if client.txn(when=[keel.missing("lock")], then=[keel.Put("lock", "", ttl=100)]).succeeded:
-    client.put("balance", -30)"""], ids=["the key records the charge", "the key is a lock"])
+    client.put("balance", -30)""",
+    """if client.txn(when=[keel.missing("lock")], then=[keel.Put("lock", "", ttl=3600)]).succeeded:
+    client.put("balance", -30)"""], ids=["the key records the charge", "the key is a lock", "no run can wait for the lock"])
 def test_a_key_with_a_ttl_raises_no_alarm_at_a_restart(explore, code):
     assert "PASSED" in explore(0, explore.python(code), "--faults=kill-after", check=CHARGED_ONCE)
 
@@ -188,6 +218,7 @@ def test_a_test_that_cannot_be_explored_exits_with_2_and_says_why(explore):
                                   ("with --drive it must keep running", get, ["--check=true", "--drive=sleep 100"]),
                                   ("something outlives a run", get, ["--check=mkdir once"]),
                                   ("has not made the planned call", get, ["--check=true", "--replay=refused:put:1"]),
+                                  ("the rival has not ended", get, ["--check=true", "--rival=sleep 1000", "--timeout=10s"]),
                                   ("needs a check", get, []),
                                   ("choose from: lost-reply", get, ["--check=true", "--faults=cut"]),
                                   ("copy it from a finding", get, ["--check=true", "--replay=3"])):

@@ -121,6 +121,10 @@ std::string MakeHelp(const std::string& program) {
     text += row + std::string(command.help) + "\n";
   }
   return text +
+         "\nexplore gives each command KEELCTL_ENDPOINTS and ETCDCTL_ENDPOINTS, an empty "
+         "KEEL_RUN_DIR for its\n"
+         "files, and a free KEEL_RUN_PORT for a server. docs/reference/explore.md lists its "
+         "faults.\n"
          "\nMembers are n1, n2, ..., leader, follower or all, or a list such as n1,n2. A and B can "
          "also be\n"
          "clients. Faults add up until heal, and each command returns when it is in effect.\n\n" +
@@ -233,6 +237,9 @@ Result<explore::Test> MakeTest(const Words& words) {
     return InvalidArgument(
         "explore needs a check and a program, as in: explore --check ./check.sh -- ./checkout "
         "order-1");
+  }
+  if (std::ranges::any_of(words, [](const auto& word) { return word.starts_with("--replay"); })) {
+    return InvalidArgument("put --replay before --, because everything after it is your program");
   }
   std::map<Role, Words> arguments = {{Role::kProgram, words}};
   for (const auto& [role, command] : {std::pair(Role::kSetup, FLAGS_setup),

@@ -100,6 +100,7 @@ def explore(
     for role, function in functions.items():
         if not callable(function) or inspect.iscoroutinefunction(function):
             raise TypeError(f"the {role} must be a function without async, not {function!r}")
+    flags = flags.split() if isinstance(flags, str) else flags
     process, report, lock = _start("explore", "--fixture", *flags, *optional), "", threading.Lock()
 
     def call(number: str, role: str, endpoint: str) -> None:

@@ -19,7 +19,8 @@ class Command {
  public:
   struct End {
     bool is_ok = false;
-    std::string words;  // such as "exits with 1"
+    std::string words;        // such as "exits with 1"
+    bool is_missing = false;  // the shell cannot run the command
   };
 
   virtual ~Command() = default;

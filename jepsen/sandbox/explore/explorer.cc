@@ -71,9 +71,15 @@ class Explorer {
     const Time began = Now();
     KEEL_ASSIGN_OR_RETURN(const Outcome first, Record());
     const std::vector<Call> calls = first.trace.ExploredCalls();
-    if (!options_.replay) KEEL_RETURN_IF_ERROR(Repeat(calls));
     const std::vector<RunOptions> runs = PlanRuns(calls);
+    if (runs.empty()) {
+      return FailedPrecondition(
+          "none of these faults fits a call of the program; some need a rival, a watch or a lease "
+          "(docs/reference/explore.md)");
+    }
     if (!options_.replay) {
+      KEEL_RETURN_IF_ERROR(Repeat(calls));
+      KEEL_RETURN_IF_ERROR(TryCheckAlone());
       Print("Without a fault, the check passes, and the program makes " +
             CountOf(calls.size(), "call") + ":\n" + DescribeCalls(calls, /*has_names=*/false) +
             "Trying " + CountOf(runs.size(), "fault") + ", each in a run of its own.\n");
@@ -115,10 +121,11 @@ class Explorer {
     const Outcome& outcome = outcomes[0];
     if (HasPassed(outcome)) return outcome;
     const std::string reason(outcome.status.ok() ? "the check fails" : outcome.status.message());
-    const std::string advice =
-        outcome.callers.contains(Role::kProgram) || !outcome.outputs.contains(Role::kProgram)
-            ? ""
-            : "Besides, " + DescribeSilence();
+    const std::string advice = outcome.callers.contains(Role::kProgram) ||
+                                       !outcome.ends.contains(Role::kProgram) ||
+                                       !outcome.hangs.empty() || options_.test.Has(Role::kDriver)
+                                   ? ""
+                                   : "Besides, " + DescribeSilence();
     return FailedPrecondition(context + ", " + reason + "\n" +
                               DescribeRun(outcome, Detail::kFinding) + advice);
   }
@@ -135,6 +142,10 @@ class Explorer {
     if (first.trace.ExploredCalls().empty()) return FailedPrecondition(DescribeSilence());
     options_.test.usual_times = first.times;
     const bool has_rival = options_.test.Has(Role::kRival);
+    if (has_rival && first.ends.at(Role::kRival).is_missing) {
+      return FailedPrecondition("the rival cannot be started: " + first.outputs.at(Role::kRival));
+    }
+    options_.test.does_rival_call = first.callers.contains(Role::kRival);
     options_.test.calls_before_driver = first.has_called_before_driver;
     options_.test.does_rival_succeed = has_rival && first.ends.at(Role::kRival).is_ok;
     if (has_rival && !options_.test.does_rival_succeed) {
@@ -176,6 +187,17 @@ class Explorer {
     for (const Outcome& repeat : repeats) {
       if (NoteDifference(calls, repeat.trace.ExploredCalls())) break;
     }
+    return {};
+  }
+
+  // A server's check may call the server, and would then wait for it.
+  Status TryCheckAlone() {
+    if (options_.test.Has(Role::kDriver)) return {};
+    KEEL_ASSIGN_OR_RETURN(const auto outcomes, scheduler_.Execute({{.has_only_check = true}}, 1));
+    if (!HasPassed(outcomes[0])) return {};
+    notices_.emplace_back(
+        "The check also passes if the program does not run, so it cannot notice lost work. Make "
+        "sure that it can fail, and that it reads only this run's cluster and KEEL_RUN_DIR.");
     return {};
   }
 
@@ -253,7 +275,8 @@ class Explorer {
     }
     if (!skipped.empty()) {
       notices_.push_back("The check has failed in " + CountOf(skipped.size(), "more run") +
-                         ", which were not confirmed: " + Join(skipped, ", ") + ".");
+                         ", probably for the same reasons. To save time, they were not repeated: " +
+                         Join(skipped, ", ") + ".");
     }
     return {};
   }
@@ -279,6 +302,7 @@ class Explorer {
     }
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, Retry(runs, 1, IsFailure));
     std::vector<const Outcome*> hasty;
+    std::vector<std::string> names;
     runs.clear();
     for (size_t at = 0; at < alone.size(); at++) {
       if (!IsFailure(alone[at])) {
@@ -289,12 +313,14 @@ class Explorer {
         Report(failures[at]);
       } else {
         hasty.push_back(&failures[at]);
+        names.push_back(failures[at].options.plan->ToString());
         runs.push_back({failures[at].options.plan, /*is_real_time=*/true});
       }
     }
     if (runs.empty()) return {};
     Print("\nConfirming " + CountOf(runs.size(), "failure") +
-          " with real waiting, which takes as long as the program's timeouts and leases.\n");
+          " with real waiting, which takes as long as the program's timeouts and leases: " +
+          Join(names, ", ") + "\n");
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, Retry(runs, options_.jobs, HasVerdict));
     for (size_t at = 0; at < real.size(); at++) {
       if (IsFailure(real[at])) {

@@ -115,12 +115,21 @@ void Holdings::NoteTxn(const api::TxnRequest& request, const api::TxnResponse& r
 
 void Holdings::Add(const Id& id, Holding holding) {
   if (holding.duration > wait_max_) {
-    too_long_ = Describe(id, holding.duration);
+    too_long_ = (id.kind == Kind::kLease ? "a lease of "
+                 : id.kind == Kind::kKey ? "a TTL of "
+                                         : "a claim of ") +
+                ShowSeconds(holding.duration);
   } else {
     holding.end = Now() + holding.duration;
     longest_ = std::max(longest_, holding.duration);
   }
   holdings_[id] = holding;
+}
+
+bool Holdings::HasClaim() const {
+  return std::ranges::any_of(holdings_, [](const auto& each) {
+    return each.first.kind == Kind::kClaim && each.second.end > Now();
+  });
 }
 
 Time Holdings::End() const {

@@ -39,6 +39,7 @@ class Holdings {
   // Forgets these holdings, and describes them. With a member, it first ends them there. That fails
   // if the program's user may not do so.
   Result<std::vector<std::string>> Take(Which which, Member* member);
+  [[nodiscard]] bool HasClaim() const;
   [[nodiscard]] bool has_taken_key() const { return has_taken_key_; }
   // Ends the claims that the program does not know of. Returns whether there were any.
   bool EndLostClaims(Member* member);

@@ -79,7 +79,8 @@ void Injector::OnRequest(const ExchangePtr& exchange) {
   call.has_fault = true;
   if (FailsCall(fault()))
     call.failure = fault() == Fault::kRefused ? "unavailable" : "outcome unknown";
-  if (IsLate(fault())) exchange->call.reset();  // Its result belongs to a later moment.
+  // The result belongs to a later moment.
+  if (IsLate(fault()) || fault() == Fault::kPause) exchange->call.reset();
   target_ = exchange;
   attempts_.insert(exchange);
   stage_ = fault() == Fault::kKillBefore || fault() == Fault::kPause ? Stage::kDue : Stage::kActive;
@@ -250,6 +251,9 @@ void Injector::Compact(int64_t revision) {
 }
 
 void Injector::Resume() {
+  if (fault() == Fault::kPause)
+    target_->call = options_.trace->AddEvent("the pause ends: " + target_->request.text);
+  if (fault() == Fault::kPauseAfter) options_.trace->AddEvent("the pause ends");
   stage_ = fault() == Fault::kStaleWatch ? Stage::kHoldingEvents : Stage::kOver;
   attempts_.clear();
 }

@@ -105,7 +105,8 @@ class Process final : public Command {
     if (info.si_pid == 0) return std::nullopt;
     const bool has_exited = info.si_code == CLD_EXITED;
     return End{has_exited && info.si_status == 0,
-               (has_exited ? "exits with " : "dies of signal ") + std::to_string(info.si_status)};
+               (has_exited ? "exits with " : "dies of signal ") + std::to_string(info.si_status),
+               has_exited && (info.si_status == 126 || info.si_status == 127)};
   }
 
   void Kill() override {
@@ -155,7 +156,11 @@ Launcher LaunchProcesses(std::map<Role, std::vector<std::string>> arguments) {
                    .errors = log,
                    .inherits_descriptors = false});
         ::close(log);
-        if (!pid.ok()) return pid.status().WithContext("cannot start the " + NameOf(launch.role));
+        if (!pid.ok()) {
+          return FailedPrecondition(
+              "cannot start " + pid.status().message() +
+              "; name a program as in: -- ./checkout order-1, without quotes around it");
+        }
         auto process = std::make_unique<Process>(*pid, launch.log_path);
         KEEL_RETURN_IF_ERROR(process->StartGuard());
         return std::unique_ptr<Command>(std::move(process));

@@ -100,6 +100,11 @@ std::vector<std::string> ListNotices(const std::vector<Outcome>& outcomes) {
     if (outcome.has_rival_waited && IsPause(fault)) {
       note("The rival waits for the paused program, so it could not run within the pause");
     }
+    if (outcome.has_outwaited_call && !outcome.has_failed) {
+      note(
+          "The paused call has timed out before the rival ended, so a race may be hidden; give the "
+          "program a longer timeout");
+    }
     if (!outcome.too_long.empty() && IsPause(fault)) {
       note("The end of " + outcome.too_long + " was not tried, because --max-wait is shorter");
     }

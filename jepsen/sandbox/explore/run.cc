@@ -51,6 +51,7 @@ class Run {
   void RunCommands() {
     WaitUntil([&] { return control_.may_begin.load(); });
     if (test_.Has(Role::kSetup) && !RunToEnd(Role::kSetup)) Fail(Describe(Role::kSetup));
+    if (options_.has_only_check) return;
     Start(Role::kProgram);
     test_.Has(Role::kDriver) ? Drive() : AwaitProgram();
     injector_.ReleaseEvents();
@@ -227,7 +228,10 @@ class Run {
     AwaitStart();
     outcome_->has_called_before_driver = injector_.callers().contains(Role::kProgram);
     if (RunToEnd(Role::kDriver)) return;
-    if (!options_.plan) return Fail(Describe(Role::kDriver));
+    if (!options_.plan)
+      return Fail(Describe(Role::kDriver) +
+                  ". It must retry until the program answers, and needs single quotes around "
+                  "$KEEL_RUN_PORT");
     AwaitStart();
     Tell("the driver is started again");
     RunToEnd(Role::kDriver);
@@ -259,7 +263,8 @@ class Run {
       const Time disturbed = std::max(injector_.outage_time(), fault_ended_);
       if (!outcome_->status.ok() || Now() > std::max(began, disturbed) + kIdleWaitMax) return;
       const bool is_busy = std::max(disturbed, outcome_->trace.progress_time()) > before ||
-                           proxy_.IsProgramWaiting() || running_.at(program()).command->IsBusy();
+                           holdings_.HasClaim() || proxy_.IsProgramWaiting() ||
+                           running_.at(program()).command->IsBusy();
       if (is_busy) looks = -1;
     }
   }
@@ -310,7 +315,7 @@ class Run {
     const Fault fault = options_.plan->fault;
     if (fault == Fault::kKillBefore || fault == Fault::kKillAfter) return Stop(Role::kProgram);
     if (IsPause(fault)) EndHoldings(Holdings::Which::kShort);
-    if (test_.Has(Role::kDriver)) injector_.ServeOthers();
+    if (test_.Has(Role::kDriver) && !test_.does_rival_call) injector_.ServeOthers();
     if (test_.Has(Role::kRival)) {
       rival_ran_ = "during";
       Start(Role::kRival);
@@ -323,9 +328,7 @@ class Run {
       }
     }
     if (fault == Fault::kCompacted) Compact();
-    if (!IsPause(fault)) return;
-    outcome_->has_outwaited_call = injector_.HasGivenUp();
-    Tell(fault == Fault::kPause ? "the pause ends, and the call goes on" : "the pause ends");
+    if (IsPause(fault)) outcome_->has_outwaited_call = injector_.HasGivenUp();
   }
 
   // A watch can miss only revisions that exist. The member keeps its history for the check.

@@ -29,6 +29,7 @@ struct Test {
   // The longest time of each command without a fault; empty until that is known.
   std::map<Role, Duration> usual_times = {};
   bool does_rival_succeed = false;
+  bool does_rival_call = false;     // otherwise it may be a client of the program
   bool calls_before_driver = true;  // the program makes a call before it gets any request
 
   [[nodiscard]] bool Has(Role role) const { return optional_roles.contains(role); }
@@ -40,6 +41,7 @@ struct RunOptions {
   // Makes the other choice wherever the test leaves open whether something has expired yet. So the
   // program's TTLs outlast its restart, unless they hinder it, and its leases end before the check.
   bool is_second_opinion = false;
+  bool has_only_check = false;  // and the setup
   // Runs that share this counter wait for each other before their checks, so that they overlap.
   std::atomic<int>* absent_runs = nullptr;
 };

@@ -73,7 +73,7 @@ def test_a_finding_shows_the_calls_the_check_and_a_line_that_replays_it(explore)
     report = explore(1, CHARGE, "--faults=kill-before,kill-after", check=CHARGED_ONCE)
     assert findings(report) == ["kill-after at call 1", "kill-after at call 2", "kill-before at call 2"]
     assert "  > program  add balance -30  -> -30\n" in report and "the balance is -60" in report
-    assert "Not tried: the faults lost-reply," in report and "which need a rival" in report
+    assert "Not tried: the faults lost-reply," in report and "which need a rival" in report and "Notice" not in report
     page, heading = re.search(r"Remedy: .*\n +(.*)#(.*)", report).groups()
     assert re.search(f"^#+ {heading}$", (ROOT / page).read_text(), re.MULTILINE)
     replayed = explore.finish(1, explore.start_line(re.search(r"Replay: (.*)", report)[1]))
@@ -174,7 +174,7 @@ def test_a_key_with_a_ttl_raises_no_alarm_at_a_restart(explore, code):
 
 def test_a_lease_that_no_run_can_wait_for_is_named(explore):
     report = explore(0, "keelctl lease grant 3600 && keelctl put k v", "--faults=pause", rival="keelctl get k", check="true")
-    assert "The end of a lease of 3600 s was not tried" in report
+    assert "The end of a lease of 3600 s was not tried" in report and "also passes if the program does not run" in report
 
 
 def test_runs_that_share_a_file_go_one_at_a_time(explore):
@@ -201,6 +201,17 @@ def test_a_killed_server_and_its_driver_are_started_again(explore):
     assert findings(report) == ["kill-after at call 1"] and "the driver is started again" in report
 
 
+@pytest.mark.languages("python")
+def test_the_check_waits_for_a_worker_that_holds_a_task(explore):
+    worker = explore.python("""
+        def work(txn, task):
+            time.sleep(1)
+            txn.put("sent", "yes")
+        client.work(keel.Queue("mails"), work).join()
+    """)
+    explore(0, worker, "--faults=kill-before", setup="keelctl queue create mails && keelctl queue enqueue mails 1", drive="true", check="keelctl get sent | grep yes")
+
+
 def test_commands_get_no_profile_and_no_credentials(explore):
     explore.environment.update(KEELCTL_USER="root:secret", ETCDCTL_CACERT="ca.pem", KEELCTL_ENDPOINTS="127.0.0.1:1", KEEL_CACHE_DIRECTORY="cache")
     explore(0, 'test -z "$(ls "$KEEL_RUN_DIR")" && keelctl get k', "--faults=refused", check="env > variables")
@@ -219,6 +230,8 @@ def test_a_test_that_cannot_be_explored_exits_with_2_and_says_why(explore):
                                   ("something outlives a run", get, ["--check=mkdir once"]),
                                   ("has not made the planned call", get, ["--check=true", "--replay=refused:put:1"]),
                                   ("the rival has not ended", get, ["--check=true", "--rival=sleep 1000", "--timeout=10s"]),
+                                  ("the rival cannot be started", get, ["--check=true", "--rival=no-such-command"]),
+                                  ("none of these faults fits", get, ["--check=true", "--faults=compacted"]),
                                   ("needs a check", get, []),
                                   ("choose from: lost-reply", get, ["--check=true", "--faults=cut"]),
                                   ("copy it from a finding", get, ["--check=true", "--replay=3"])):

@@ -125,13 +125,17 @@ Request ReadOperations(const Operations& operations) {
   Texts names;
   Texts keys;
   Texts texts;
+  size_t front = 0;
   for (const api::RequestOp& op : operations) {
     Request one = ReadOperation(op);
     if (operations.size() == 1) return one;
     if (one.access != Access::kRead) all.access = Access::kWrite;
     if (std::ranges::count(names, one.name) == 0) names.push_back(one.name);
-    keys.push_back(one.keys);
-    texts.push_back(one.text);
+    // A list may be cut, so the checks of a commit's reads come after its writes.
+    const auto place =
+        static_cast<ptrdiff_t>(op.request_query().has_digest() ? keys.size() : front++);
+    keys.insert(keys.begin() + place, one.keys);
+    texts.insert(texts.begin() + place, one.text);
   }
   if (names.empty()) return Make(Access::kRead, "nothing", "");
   return {all.access, Join(names, "+"), ShowList(keys), ShowList(texts)};

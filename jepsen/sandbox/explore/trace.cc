@@ -9,6 +9,18 @@ namespace {
 constexpr size_t kSameReadsMax = 2;
 constexpr size_t kRoleColumns = 9;
 
+// Each idle worker makes the same claim, so the first one stands for all.
+std::vector<Call> WithoutIdleClaims(const std::vector<Call>& calls) {
+  std::vector<Call> kept;
+  std::set<std::pair<Role, std::string>> idle;
+  for (const Call& call : calls) {
+    const bool repeats =
+        call.has_found_no_task && !idle.emplace(call.role, call.request.text).second;
+    if (call.has_fault || !repeats) kept.push_back(call);
+  }
+  return kept;
+}
+
 }  // namespace
 
 Trace::Added Trace::Add(Role role, const Request& request, const std::string& identity) {
@@ -36,23 +48,20 @@ size_t Trace::AddEvent(std::string text) {
 }
 
 std::vector<Call> Trace::ExploredCalls() const {
-  std::vector<Call> explored;
-  std::set<std::string> idle_claims;
-  for (const Call& call : calls_) {
-    const bool repeats = call.has_found_no_task && !idle_claims.insert(call.request.text).second;
-    if (call.is_explored && (call.has_fault || !repeats)) explored.push_back(call);
-  }
+  std::vector<Call> explored = WithoutIdleClaims(calls_);
+  std::erase_if(explored, [](const Call& call) { return !call.is_explored; });
   return explored;
 }
 
 std::string Trace::ToText(size_t lines_max) const {
-  const auto fault = std::ranges::find_if(calls_, &Call::has_fault);
-  const auto middle = static_cast<size_t>(fault - calls_.begin());
-  const size_t end = std::min(calls_.size(), middle - std::min(middle, lines_max / 3) + lines_max);
+  const std::vector<Call> calls = WithoutIdleClaims(calls_);
+  const auto fault = std::ranges::find_if(calls, &Call::has_fault);
+  const auto middle = static_cast<size_t>(fault - calls.begin());
+  const size_t end = std::min(calls.size(), middle - std::min(middle, lines_max / 3) + lines_max);
   const size_t begin = end - std::min(end, lines_max);
   std::string text = begin == 0 ? "" : "    (" + std::to_string(begin) + " earlier lines)\n";
   for (size_t place = begin; place < end; place++) {
-    const Call& call = calls_[place];
+    const Call& call = calls[place];
     std::string role = call.request.is_call() ? NameOf(call.role) : "--";
     role.resize(kRoleColumns, ' ');
     text += (call.has_fault ? "  > " : "    ") + role + call.request.text +
@@ -60,8 +69,8 @@ std::string Trace::ToText(size_t lines_max) const {
             call.result +
             (call.failure.empty() ? "" : "  [the program gets: " + call.failure + "]") + "\n";
   }
-  if (end == calls_.size()) return text;
-  return text + "    (" + std::to_string(calls_.size() - end) + " later lines)\n";
+  if (end == calls.size()) return text;
+  return text + "    (" + std::to_string(calls.size() - end) + " later lines)\n";
 }
 
 }  // namespace keel::jepsen::explore

@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT
-from tests.support.settings import BIN, ROOT
+from tests.support.settings import BIN, ROOT, program_path
 
 PRELUDE = """import os, pathlib, sys, time, keel
 RUN = pathlib.Path(os.environ["KEEL_RUN_DIR"])
@@ -28,7 +28,7 @@ class Explorer:
     def __init__(self, folder):
         self.folder = folder
         (folder / "tmp").mkdir()
-        self.environment = {**ENVIRONMENT, "PATH": f"{BIN}:{os.environ['PATH']}", "TMPDIR": str(folder / "tmp"),
+        self.environment = {**ENVIRONMENT, "PATH": f"{os.path.dirname(program_path('keel-sandbox'))}:{BIN}:{os.environ['PATH']}", "TMPDIR": str(folder / "tmp"),
                             "PYTHONPATH": str(ROOT / "client/python"), "PYTHONPYCACHEPREFIX": str(ROOT / "build/pycache")}
 
     def python(self, code):

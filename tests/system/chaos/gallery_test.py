@@ -1,6 +1,7 @@
 """Explores the programs of examples/bugs: each buggy version must be found by its fault, and no fixed one by any."""
 
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -27,7 +28,9 @@ each_bug = pytest.mark.parametrize("source", [
 def explore(source, *arguments, code):
     if source.suffix == ".go":
         ensure_go()
-    done = subprocess.run([source.with_name("explore"), *arguments], env=ENVIRONMENT, stdin=subprocess.DEVNULL,
+    # The programs have short timeouts, which a sync could outlast while other tests load the disk.
+    memory = {"TMPDIR": "/dev/shm"} if shutil.disk_usage("/dev/shm").free > 8 << 30 else {}
+    done = subprocess.run([source.with_name("explore"), *arguments], env={**ENVIRONMENT, **memory}, stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     print(done.stdout)
     assert done.returncode == code

@@ -277,10 +277,9 @@ Result<bool> Explore(const Words& words, Words command_line) {
 // Returns the text to print. `has_findings` is the verdict of explore.
 Result<std::string> Run(int argc, char** argv, bool* has_findings) {
   const std::string program = argv[0];
-  flags::CommandLine line =
-      flags::Parse(__FILE__, argc, argv,
-                   {"See --help. An explored program follows --, and so do the flags for keeld, as "
-                    "in: start -- --election-timeout=500"});
+  flags::CommandLine line = flags::Parse(__FILE__, argc, argv,
+                                         {"See --help. An explored program and the flags for keeld "
+                                          "follow --, as in: start -- --election-timeout=500"});
   if (line.wants_help || line.words == Words{"help"}) return MakeHelp(program);
   if (line.words.empty()) return InvalidArgument("name a command, such as start; see --help");
   const std::string name = line.words.front();

@@ -178,7 +178,7 @@ class Run {
 
   // Returns whether the command has succeeded. The time of a fault does not count against it.
   bool Await(Role role) {
-    const bool is_hasty = options_.plan && !options_.is_real_time;
+    const bool is_hasty = (options_.plan && !options_.is_real_time) || options_.has_only_check;
     const Duration limit =
         is_hasty ? std::min(test_.timeout, seconds(2) + 3 * PatienceWith(role)) : test_.timeout;
     WaitUntil([&] {

@@ -266,12 +266,16 @@ Result<bool> Explore(const Words& words, Words command_line) {
     options.faults.insert(fault);
   }
   const char* const variable = std::getenv("KEEL_SANDBOX_REPLAY");
-  const std::string replay =
-      variable == nullptr || flags::IsGiven("replay") ? FLAGS_replay : variable;
+  const bool uses_variable =
+      FLAGS_fixture && variable != nullptr && *variable != 0 && !flags::IsGiven("replay");
+  const std::string replay = uses_variable ? variable : FLAGS_replay;
   if (!replay.empty()) {
     KEEL_ASSIGN_OR_RETURN(options.replay, explore::Plan::Parse(replay));
   }
-  return explore::Explore(std::move(options));
+  KEEL_ASSIGN_OR_RETURN(const bool has_passed, explore::Explore(std::move(options)));
+  if (!has_passed || !uses_variable) return has_passed;
+  // A variable that stays set would let every test pass after one run.
+  return FailedPrecondition("only this one run has passed: unset KEEL_SANDBOX_REPLAY to try all");
 }
 
 // Returns the text to print. `has_findings` is the verdict of explore.

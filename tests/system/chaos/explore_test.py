@@ -212,6 +212,14 @@ def test_the_check_waits_for_a_worker_that_holds_a_task(explore):
     explore(0, worker, "--faults=kill-before", setup="keelctl queue create mails && keelctl queue enqueue mails 1", drive="true", check="keelctl get sent | grep yes")
 
 
+@pytest.mark.languages("python")
+def test_a_forgotten_variable_of_a_replay_hides_no_bug(explore):
+    explore.environment.update(KEEL_SANDBOX_REPLAY="refused:add:1", KEEL_BIN=str(BIN))
+    explore(1, CHARGE, "--faults=kill-after", check=CHARGED_ONCE)
+    test = 'import keel.testing; keel.testing.explore(program=lambda client: client.add("n", 1), check=lambda client: None)'
+    assert "unset KEEL_SANDBOX_REPLAY" in explore.finish(1, explore.start_line(shlex.join([sys.executable, "-c", test])))
+
+
 def test_commands_get_no_profile_and_no_credentials(explore):
     explore.environment.update(KEELCTL_USER="root:secret", ETCDCTL_CACERT="ca.pem", KEELCTL_ENDPOINTS="127.0.0.1:1", KEEL_CACHE_DIRECTORY="cache")
     explore(0, 'test -z "$(ls "$KEEL_RUN_DIR")" && keelctl get k', "--faults=refused", check="env > variables")

@@ -64,12 +64,17 @@ Result<std::vector<Outcome>> Scheduler::Execute(const std::vector<RunOptions>& r
     }
     std::erase_if(started, [&](Job& job) {
       if (job.outcome.wait_for(Duration()) != std::future_status::ready) return false;
-      const Outcome& outcome = outcomes[job.place] = job.outcome.get();
+      Outcome& outcome = outcomes[job.place] = job.outcome.get();
       if (outcome.status.code() == Code::kAborted) {
         const std::optional<Plan>& plan = outcome.options.plan;
         status = FailedPrecondition(outcome.status.message() +
                                     (plan ? ", in the run " + plan->ToString() : "") + ":\n" +
                                     outcome.trace.ToText(kHangLinesMax));
+      }
+      // All traces together would grow with the square of the program's calls.
+      if (runs.size() > 1 && outcome.options.plan && !outcome.has_failed) {
+        outcome.trace = {};
+        outcome.outputs.clear();
       }
       done++;
       return true;

@@ -21,7 +21,8 @@ class Scheduler {
   Scheduler(const Test* test, std::unique_ptr<TempDirectory> directory, bool is_fixture);
 
   // Returns the outcomes in the order of `runs`. With more than one job, runs that take much longer
-  // than usual are taken to wait, and leave their job to another run.
+  // than usual are taken to wait, and leave their job to another run. Of several runs with faults,
+  // only the failed ones keep their trace and their output.
   Result<std::vector<Outcome>> Execute(const std::vector<RunOptions>& runs, size_t jobs);
   [[nodiscard]] size_t run_count() const { return run_count_; }
 

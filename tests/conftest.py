@@ -21,6 +21,7 @@ import pytest
 pytest.register_assert_rewrite("tests.support", "tests.system")
 
 from tests.support.cluster import Cluster
+from tests.support.postgres import Postgres
 from tests.support.proxy import Proxy
 from tests.support.settings import OPTIONS, ROOT, program_path
 from tests.support.site import Site
@@ -153,6 +154,13 @@ def site():
     """Hosts for `keelctl cluster init` and `cluster join` (tests/support/site.py)."""
     with tempfile.TemporaryDirectory(prefix="keel-test-site-", ignore_cleanup_errors=True) as folder, Site(folder) as hosts:
         yield hosts
+
+
+@pytest.fixture
+def postgres():
+    """A running PostgreSQL with an empty database (tests/support/postgres.py)."""
+    with Postgres() as server:
+        yield server
 
 
 @pytest.fixture

@@ -22,6 +22,10 @@ from tests.support.settings import ROOT
 csv.field_size_limit(1 << 26)
 
 
+class PostgresError(OSError):
+    """A statement or the connection has failed. `wait_for` tries again after it."""
+
+
 def postgres_program(name):
     for top in (pathlib.Path("/"), pathlib.Path(ROOT) / "build/tools"):
         if found := sorted(top.glob(f"usr/lib/postgresql/*/bin/{name}")):
@@ -92,11 +96,12 @@ class Postgres:
         self.process.wait()
 
     def psql(self, *arguments, stdin=None):
-        """Runs psql, and returns its output. A failure raises an AssertionError with its message."""
+        """Runs psql, and returns its output. A failure raises a PostgresError."""
         result = subprocess.run([postgres_program("psql"), "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", *arguments, self.url],
                                 input=stdin or "", capture_output=True, encoding="utf-8", check=False,
                                 env=dict(os.environ, PGCLIENTENCODING="UTF8"))
-        assert result.returncode == 0, result.stderr
+        if result.returncode != 0:
+            raise PostgresError(result.stderr)
         return result.stdout
 
     def query(self, statement):

@@ -7,7 +7,7 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev zlib1g-dev libzstd-dev libjemalloc-dev
   libboost1.83-dev|libboost1.88-dev|libboost1.81-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev
   prometheus-cpp-dev nlohmann-json3-dev libcurl4-openssl-dev libpugixml-dev
-  libyaml-dev libtomlplusplus-dev libjs-codemirror"
+  libyaml-dev libtomlplusplus-dev libpq-dev libjs-codemirror"
 # The tests in C++, and the reports of keel-jepsen.
 readonly PACKAGES_TEST_BUILD="libgtest-dev libgmock-dev libjs-d3"
 # The Python tests of ./run test.
@@ -79,6 +79,7 @@ packages_of() {
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
     shop) ;;  # its programs are only unpacked
+    postgres) say "tzdata" ;;  # the server and psql are only unpacked
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     docs) say "${PACKAGES_DOCS}" ;;
     packaging) say "${PACKAGES_PACKAGING}" ;;
@@ -150,6 +151,21 @@ ensure_packages() {
     unpack haproxy usr/sbin/haproxy
     unpack nginx usr/sbin/nginx
   fi
+  if [[ " $* " == *" postgres "* ]]; then unpack_postgres; fi
+}
+
+# The names of PostgreSQL's packages and folders contain its version, which differs between releases of Debian.
+unpack_postgres() {
+  local top version
+  for top in "" "${TOOLS_DIRECTORY}"; do
+    if compgen -G "${top}/usr/lib/postgresql/*/bin/initdb" >/dev/null; then return; fi
+  done
+  ((!MAY_INSTALL)) || ensure_package_lists postgresql
+  version="$(LC_ALL=C apt-cache depends postgresql 2>/dev/null | sed -n 's/^ *Depends: postgresql-\([0-9]*\)$/\1/p')" || true
+  [[ -n "${version}" ]] || die "PostgreSQL is missing: run apt-get update, or install the package postgresql"
+  # The server comes last, so that an interrupted run is repeated.
+  unpack "postgresql-client-${version}" "usr/lib/postgresql/${version}/bin/psql"
+  unpack "postgresql-${version}" "usr/lib/postgresql/${version}/bin/initdb"
 }
 
 # ensure_package_lists PACKAGE: fetches apt's lists of packages, unless apt knows the package.

@@ -88,7 +88,7 @@ command_pytest() {
 }
 
 prepare_system_tests() {
-  ensure_packages build test-build conformance clients chaos shop docs
+  ensure_packages build test-build conformance clients chaos shop postgres docs
   build release
 }
 
@@ -221,7 +221,7 @@ stage_release() {
 
 stage_kubernetes() {
   build release keeld keelctl
-  ensure_packages conformance kubernetes
+  ensure_packages conformance kubernetes postgres
   run_pytest -n 0 tests/system/kubernetes
 }
 

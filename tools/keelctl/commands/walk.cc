@@ -7,6 +7,13 @@
 #include "tools/keelctl/output/printer.h"
 
 namespace keel::ctl {
+
+int64_t FitPage(const pb::RangeResponse& last) {
+  const size_t bytes = std::max<size_t>(last.ByteSizeLong(), 1);
+  const size_t fitting = kPageBytes * static_cast<size_t>(last.kvs_size()) / bytes;
+  return std::clamp<int64_t>(static_cast<int64_t>(fitting), 1, kPageKeysMax);
+}
+
 Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
                               const std::function<void(uint64_t)>& total,
                               const std::function<bool(const mvccpb::KeyValue&)>& take) {
@@ -39,10 +46,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
     request.set_revision(walked.revision);
     request.set_skip_count(true);
     request.set_key(page->kvs().rbegin()->key() + std::string(1, '\0'));
-    // Request as many keys as fit on a page, judging by the size of the last ones.
-    const size_t bytes = std::max<size_t>(page->ByteSizeLong(), 1);
-    const size_t fitting = kPageBytes * static_cast<size_t>(page->kvs_size()) / bytes;
-    request.set_limit(std::clamp<int64_t>(static_cast<int64_t>(fitting), 1, kPageKeysMax));
+    request.set_limit(FitPage(*page));
   }
 }
 

@@ -13,6 +13,9 @@ inline constexpr int64_t kPageKeysMax = 2000;
 // Far below the size limit of a message.
 inline constexpr size_t kPageBytes = size_t{4} << 20;
 
+// Returns how many keys fit on a page, judging by the size of the last ones.
+[[nodiscard]] int64_t FitPage(const etcdserverpb::RangeResponse& last);
+
 struct WalkResult {
   int64_t revision = 0;
   uint64_t keys = 0;

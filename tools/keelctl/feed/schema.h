@@ -1,0 +1,72 @@
+// The SQL schema of one cluster, which `feed` and `table retire` share. One thread.
+//
+// Its table keel_feed has one row, with the cluster's id and the feed's position; whoever changes
+// the schema locks that row. keel_tables records which SQL tables are ours, so that nothing is
+// ever written to a table of the user.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/feed/position.h"
+#include "tools/keelctl/feed/postgres.h"
+
+namespace keel::ctl::feed {
+
+inline constexpr Flag kSchemaFlag = {"schema", 0, FlagKind::kText, "keel",
+                                     "the SQL schema, which belongs to this cluster alone"};
+inline constexpr Flag kAcceptClusterFlag = {
+    "accept-cluster", 0, FlagKind::kText, "",
+    "after a restore: the id that the refusal has printed; lost rows are then set aside"};
+
+// Checks --to and --schema.
+Status CheckSchemaFlags(const FlagValues& flags);
+// Returns the name of a table of Keel in SQL.
+[[nodiscard]] std::string SqlNameOf(const std::string& table);
+
+class Schema {
+ public:
+  // Reads --to, --schema and --accept-cluster.
+  explicit Schema(const FlagValues& flags);
+
+  [[nodiscard]] Postgres& database() { return database_; }
+  // Return the name of a SQL table of this schema, for a statement and for people.
+  [[nodiscard]] std::string Qualify(std::string_view name) const;
+  [[nodiscard]] std::string Describe(std::string_view name) const;
+
+  struct Table {
+    bool is_fed = false;
+    bool has_rows = false;     // the feed has created its SQL table, and that still exists
+    bool has_retired = false;  // the same for TABLE_retired
+  };
+  struct State {
+    Head head;
+    std::optional<Position> position;
+    std::string lag_seconds;
+    std::map<std::string, Table> tables;
+  };
+  // The next four functions need a transaction. Open() comes first: it creates the schema if
+  // necessary, and locks it. It fails if the schema belongs to another cluster.
+  [[nodiscard]] Result<State> Open(const ReadHeadNow& read_head);
+  // Fails if the SQL table for `table`, with this suffix, cannot be created.
+  Status RequireFreeName(const std::string& table, std::string_view suffix);
+  // Saves the record, and defines the view TABLE_all to match it.
+  Status Record(const std::string& table, const Table& record);
+  // Also forgets the SQL tables that the user has dropped.
+  [[nodiscard]] Result<std::map<std::string, Table>> ReadTables();
+
+ private:
+  [[nodiscard]] Result<bool> Exists(const std::string& name);
+  Status Create(const Head& head);
+  // Lets the schema change to the cluster of `head`, if the user has accepted that.
+  Status Accept(const Head& head, const std::string& owner);
+
+  Postgres database_;
+  const std::string name_;
+  const std::string accepted_;
+};
+
+}  // namespace keel::ctl::feed

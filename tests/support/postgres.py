@@ -95,6 +95,11 @@ class Postgres:
         self.process.kill()
         self.process.wait()
 
+    def environment(self, others):
+        """Returns `others` with the variables that lead psql and libpq to this server."""
+        return dict(others, PGHOST="127.0.0.1", PGPORT=str(self.port), PGUSER="keel",
+                    PATH=f"{os.path.dirname(postgres_program('psql'))}:{others['PATH']}")
+
     def psql(self, *arguments, stdin=None):
         """Runs psql, and returns its output. A failure raises a PostgresError."""
         result = subprocess.run([postgres_program("psql"), "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", *arguments, self.url],
@@ -110,6 +115,14 @@ class Postgres:
 
     def value(self, statement):
         return self.query(statement)[0][0]
+
+    def add_owner(self, user, password, database):
+        """Makes a database whose owner logs in with a password, from any address on which the server listens."""
+        self.psql(stdin=f"CREATE USER {user} PASSWORD '{password}'; CREATE DATABASE {database} OWNER {user};")
+        with open(self.data_dir / "pg_hba.conf", "a", encoding="ascii") as rules:
+            rules.write(f"host {database} {user} all scram-sha-256\n")
+        self.query("SELECT pg_reload_conf()")
+        self.url = f"{self.url.rpartition('/')[0]}/{database}"
 
     def log_ends(self):
         lines = (self.directory / "log").read_text(encoding="utf-8", errors="replace").splitlines()

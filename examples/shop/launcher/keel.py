@@ -13,7 +13,7 @@ import urllib.request
 from .processes import WAIT_LIMIT_S, ShopError, wait_for
 
 # The key prefixes that each service may use. All may also read services/ and tokens/, and write their
-# own entry below services/.
+# own entry below services/. "reports" is no service, but the login of `keelctl feed`.
 PERMISSIONS = {
     "user": {"readwrite": ["user/", "tokens/", "queue/mail/"]},
     "order": {"readwrite": ["order/", "orders/", "queue/order/"], "write": ["payment/invoices/", "queue/payment/"]},
@@ -22,6 +22,7 @@ PERMISSIONS = {
     "bank": {"readwrite": ["bank/"]},
     "operator": {"readwrite": ["operator/", "queue/"]},
     "agent": {},
+    "reports": {"read": ["payment/invoices/", "payment/ledger/", "order/items/"]},
 }
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("ETCDCTL_", "KEELCTL_"))}
 
@@ -106,10 +107,10 @@ class Cluster:
 
     def _create_user(self, name):
         commands = [("role", "add", name), ("user", "add", name, "--no-password"), ("user", "grant-role", name, name)]
-        if name != "root":
-            grants = [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{name}/")]
-            grants += [(access, prefix) for access, prefixes in PERMISSIONS[name].items() for prefix in prefixes]
-            commands += [("role", "grant-permission", name, access, prefix, "--prefix") for access, prefix in grants]
+        grants = [(access, prefix) for access, prefixes in PERMISSIONS.get(name, {}).items() for prefix in prefixes]
+        if name not in ("root", "reports"):
+            grants += [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{name}/")]
+        commands += [("role", "grant-permission", name, access, prefix, "--prefix") for access, prefix in grants]
         for command in commands:
             wait_for(f"keelctl {' '.join(command)} succeeds", lambda command=command: self._create(command))
 

@@ -127,6 +127,8 @@ class Shop:
     def _start(self):
         say("starting Keel")
         self.home.start()
+        settings = (flag.removeprefix("--").replace("=", " = ", 1) for flag in self.home.client_flags("reports"))
+        (self.directory / "reports.conf").write_text("\n".join(["[default]", *settings, ""]))
         self.monitoring.watch(self.home)
         if (self.directory / "keel2").exists():
             self.add_cluster()
@@ -270,5 +272,6 @@ class Shop:
         return f"""
   The shop             {self.http_url}   or   {self.https_url} (its CA: {directory}/certificates/ca.pem)
   The operator's page  {self.http_url}/operator.html   as clerk, with the password {self.clerk_password}
+  Reports in SQL       see docs/guides/reports.md; the login is in {directory}/reports.conf
   Logs and data        {directory}
 """

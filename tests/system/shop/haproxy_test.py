@@ -26,6 +26,8 @@ from examples.shop.launcher.customers import Customers
 from examples.shop.launcher.processes import wait_for
 from examples.shop.launcher.shop import SHOP
 from tests.support.browser import browser_command
+from tests.support.cluster import PATIENT_ENVIRONMENT
+from tests.support.pages import shell_blocks
 from tests.system.shop.shops import PATIENT, TemporaryShop, call_instance, check_pages, new_key
 
 pytestmark = pytest.mark.xdist_group("shop_haproxy")
@@ -424,6 +426,16 @@ def test_the_books_notice_every_kind_of_error(shop):
         damage(wrong)
         assert any(words in problem for problem in wrong.problems(customers.accepted, customers.seen_paid)), words
     assert list(books.problems(customers.accepted, customers.seen_paid)) == []
+
+
+def test_three_commands_lead_from_the_invoices_to_a_report(shop, postgres):
+    place(new_customer(shop), new_item(shop, 5), count=2)
+    block, = shell_blocks("docs/guides/reports.md", __file__)
+    report = subprocess.check_output(["bash", "-ec", block.script.replace("build/shop/", f"{shop.directory}/")], text=True,
+                                     env=postgres.environment(PATIENT_ENVIRONMENT))
+    invoices = shop.home.read("payment/invoices/").values()
+    lines = re.findall(r"^ \w+ +\| +(\d+) \| +(\d+)$", report, re.MULTILINE)
+    assert [sum(map(int, column)) for column in zip(*lines)] == [len(invoices), sum(invoice["cents"] for invoice in invoices)]
 
 
 # The last drill does not restart the processes that it kills.

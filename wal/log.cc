@@ -327,11 +327,25 @@ Status Log::Compact(const Position& base) {
         tail->offset += kBaseRecordBytes;
       }));
   map_.SetBase(base);
-  // A segment is dropped when every entry before its end is at or below the base.
+  return DropObsoleteSegments();
+}
+
+Status Log::BeginFreshSegment() {
+  KEEL_CHECK(thread_.IsCurrent() && !closed_);
+  KEEL_RETURN_IF_ERROR(failure_);
+  KEEL_RETURN_IF_ERROR(Failed(pool_.RemoveSpares()));
+  const Link link = {tail_.sequence, tail_.offset, tail_.chain.checksum};
+  KEEL_RETURN_IF_ERROR(
+      BeginSegment({.previous = link, .last = map_.last(), .base = map_.base()}, nullptr));
+  fresh_sequence_ = tail_.sequence;
+  sealed_ = true;  // the new header confirms the last batch
+  return DropObsoleteSegments();
+}
+
+Status Log::DropObsoleteSegments() {
+  const Index base = map_.base().index;
   size_t count = 0;
-  while (count + 1 < segments_.size() && segments_[count + 1].header.last.index <= base.index) {
-    ++count;
-  }
+  while (count + 1 < segments_.size() && segments_[count + 1].header.last.index <= base) ++count;
   return DropSegments(count);
 }
 
@@ -364,8 +378,8 @@ Status Log::DropSegments(size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Segment& segment = segments_.front();
     // A ReadPlan that is still in use also holds the reader; its file is not recycled.
-    const Status status = pool_.GiveUp(
-        {.sequence = segment.header.sequence, .may_recycle = segment.reader.use_count() <= 1});
+    const bool may_recycle = segment.reader.use_count() <= 1 && !has_stale_segments();
+    const Status status = pool_.GiveUp({segment.header.sequence, may_recycle});
     if (!status.ok()) {
       failure_ = status;
       return status;

@@ -83,6 +83,14 @@ class Log {
   // log's own.
   Status Reset(const Position& base);
 
+  // Continues the log in a new file, and deletes the spares. The earlier segments are *stale* from
+  // then on: once the base has reached the present last(), they are deleted and never reused, so
+  // no file has any byte that was written before this call. A new start forgets which are stale.
+  Status BeginFreshSegment();
+  [[nodiscard]] bool has_stale_segments() const {
+    return segments_.front().header.sequence < fresh_sequence_;
+  }
+
   // Writes zeros after the last record if few are left there. This is optional, but a sync in space
   // that was never written takes twice as long. The zeros reach only a little way, because a start
   // after a crash must read them. Large batches get none: that would cost more than it saves.
@@ -173,6 +181,8 @@ class Log {
   Status WriteMark(MarkKind kind);
   void AppendBatchMark(std::string* out, Tail* tail, size_t batch_bytes) const;
 
+  // Drops the segments whose entries are all at or below the base.
+  Status DropObsoleteSegments();
   // Drops the `count` oldest segments, which have no entries of the log any more.
   Status DropSegments(size_t count);
   Result<std::shared_ptr<const SegmentReader>> ReaderOf(uint64_t sequence);
@@ -192,6 +202,7 @@ class Log {
   bool closed_ = false;
   uint64_t batch_bytes_mean_ = 0;  // a moving average
   uint64_t next_sequence_;
+  uint64_t fresh_sequence_ = 0;  // the segments before this one are stale
   Status failure_;
   uint64_t seals_ = 0;
 };

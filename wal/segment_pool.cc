@@ -72,6 +72,12 @@ Status SegmentPool::GiveUp(const GivenUp& segment) {
   return {};
 }
 
+Status SegmentPool::RemoveSpares() {
+  for (; !spares_.empty(); spares_.pop_front())
+    KEEL_RETURN_IF_ERROR(files_->Remove(PathOf(spares_.front())));
+  return {};
+}
+
 Status SegmentPool::MakeDirectory() {
   KEEL_ASSIGN_OR_RETURN(const bool exists, files_->Exists(options_.directory));
   if (!exists) KEEL_RETURN_IF_ERROR(files_->CreateDirectory(options_.directory));

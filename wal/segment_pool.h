@@ -49,6 +49,8 @@ class SegmentPool {
     bool may_recycle = true;
   };
   Status GiveUp(const GivenUp& segment);
+  // Deletes all spares. That is durable after the next SyncNames.
+  Status RemoveSpares();
   // Makes the changes of names by GiveUp and Take durable.
   Status SyncNames();
 

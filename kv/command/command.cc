@@ -125,6 +125,14 @@ void Visit(Codec& a, Is<CompactOp> auto& v) {
 }
 
 template <class Codec>
+void Visit(Codec& /*a*/, Is<NewRevisionOp> auto& /*v*/) {}
+
+template <class Codec>
+void Visit(Codec& a, Is<PurgeOp> auto& v) {
+  a(v.revision);
+}
+
+template <class Codec>
 void Visit(Codec& a, Is<KeepHistoryOp> auto& v) {
   a(v.prefix);
   a(v.for_ms);

@@ -112,6 +112,20 @@ struct CompactOp {
   friend bool operator==(const CompactOp&, const CompactOp&) = default;
 };
 
+// Uses up a revision without a change, unless the store is a standby. A compaction at that revision
+// keeps nothing of the deleted keys.
+struct NewRevisionOp {
+  friend bool operator==(const NewRevisionOp&, const NewRevisionOp&) = default;
+};
+
+// Compacts the history up to the revision, unless that is done already, and empties the replies
+// that sessions keep from before it (docs/design/purge.md). Without a revision it changes nothing.
+struct PurgeOp {
+  Revision revision;
+
+  friend bool operator==(const PurgeOp&, const PurgeOp&) = default;
+};
+
 // Keeps the changes under a prefix beyond compactions (kv/index/kept_history.h). Without either
 // limit, it ends that.
 struct KeepHistoryOp {
@@ -340,10 +354,11 @@ struct VoidOp {
 };
 
 // ---- the complete command ----
-using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
-                               LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
-                               ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
-                               ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp, SetupOp>;
+using Operation =
+    std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
+                 LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp, ArchiveRecord,
+                 CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp, ExpireKeysOp, KeepHistoryOp,
+                 SettingsOp, TableOp, SetupOp, NewRevisionOp, PurgeOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

@@ -129,7 +129,13 @@ struct CommandDeclarations {
   CommandTraits operator()(const ExpireKeysOp& /*op*/) const {
     return {.needs_engine = true, .is_answer = HoldsAnswer<DeleteRangeResult>};
   }
-  CommandTraits operator()(const CompactOp& /*op*/) const { return {.allowed = {.standby = true}}; }
+  CommandTraits operator()(const OneOfTypes<CompactOp, PurgeOp> auto& /*op*/) const {
+    return {.allowed = {.standby = true}};
+  }
+  // It begins a batch, because one record has the notes of all revisions of a batch.
+  CommandTraits operator()(const NewRevisionOp& /*op*/) const {
+    return {.allowed = {.standby = true}, .needs_engine = true};
+  }
   CommandTraits operator()(const KeepHistoryOp& /*op*/) const {
     return {.allowed = {.standby = true}, .needs_engine = true};
   }

@@ -207,8 +207,8 @@ KvError ValidateCommand(const Command& command, const CommandLimits& limits) {
       // These are checked only when they are applied.
       [](const OneOfTypes<CompactOp, LeaseRevokeOp, LeaseCheckpointOp, SessionCloseOp, AlarmOp,
                           AuthOp, ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp,
-                          VoidOp, ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp,
-                          SetupOp> auto&) { return KvError::kNone; });
+                          VoidOp, ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp, SetupOp,
+                          NewRevisionOp, PurgeOp> auto&) { return KvError::kNone; });
 }
 
 size_t LongestWrittenKeyBytes(const Operation& operation) {

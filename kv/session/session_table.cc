@@ -182,6 +182,28 @@ void SessionTable::SaveOutcome(const Origin& origin, const Outcome& outcome, con
   AddAnswer(&found->second, origin.sequence, std::move(answer));
 }
 
+void SessionTable::EmptyOutcomesBefore(Revision revision, const Scope& scope) {
+  for (auto& [id, session] : sessions_) {
+    for (auto& [sequence, answer] : session.answers) {
+      const std::optional<Outcome> old = DecodeAnswer(answer);
+      KEEL_CHECK(old.has_value()) << "a session's stored outcome cannot be decoded";
+      if (old->revision >= revision || std::holds_alternative<std::monostate>(old->answer))
+        continue;
+      const KvError error =
+          old->error == KvError::kNone ? KvError::kSessionAnswerDropped : old->error;
+      const size_t old_bytes = answer.size();
+      answer.resize(kNonceBytes);
+      answer += EncodeOutcome({.error = error, .revision = old->revision});
+      answer.shrink_to_fit();
+      const size_t freed_bytes = old_bytes - answer.size();
+      session.answers_bytes -= freed_bytes;
+      answers_bytes_ -= freed_bytes;
+      CountBytes(&session, -freed_bytes);
+      scope.batch->Put(layout::OutcomeKey(id, sequence), answer);
+    }
+  }
+}
+
 Status SessionTable::Load(Engine* engine) {
   const auto iterator = engine->Iterate({});
   const std::string family = layout::Prefix(Family::kSessions);

@@ -77,6 +77,9 @@ class SessionTable {
   [[nodiscard]] bool AwaitsOutcome(const Origin& origin) const;
   // Stores the outcome of a command that was applied.
   void SaveOutcome(const Origin& origin, const Outcome& outcome, const Scope& scope);
+  // Removes the keys and values from the outcomes before the revision. A retry of such a command
+  // still learns whether it was executed.
+  void EmptyOutcomesBefore(Revision revision, const Scope& scope);
 
   [[nodiscard]] size_t size() const { return sessions_.size(); }
   [[nodiscard]] size_t size_bytes() const { return size_bytes_; }

@@ -323,6 +323,11 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
       [&](const TableOp& op) { return ChangeTables(op, command.origin); },
       [&](const ExpireKeysOp&) { return ExpireKeys(entry.stamped_ms); },
       [&](const CompactOp& op) { return ToOutcome(Compact(op)); },
+      [&](const NewRevisionOp&) {
+        if (!standby().has_value()) pending_.EndWithEmptyRevision();
+        return Outcome();
+      },
+      [&](const PurgeOp& op) { return ToOutcome(Purge(op)); },
       [&](const KeepHistoryOp& op) { return KeepHistory(op); },
       [&](const LeaseGrantOp& op) { return GrantLease(op, command.origin); },
       [&](const LeaseRevokeOp& op) { return ToOutcome(MakeLeaseApplier().Revoke(op, entry.term)); },
@@ -405,6 +410,13 @@ KvError Store::Compact(const CompactOp& op) {
   if (op.revision > state_.revision) return KvError::kFutureRevision;
   state_.compacted = op.revision;
   state_.has_compacted = true;
+  return KvError::kNone;
+}
+
+KvError Store::Purge(const PurgeOp& op) {
+  if (op.revision.IsNone()) return KvError::kNone;
+  if (Compact({op.revision}) == KvError::kFutureRevision) return KvError::kFutureRevision;
+  sessions_.EmptyOutcomesBefore(op.revision, SessionScope());
   return KvError::kNone;
 }
 

@@ -149,6 +149,7 @@ class Store {
   Status TakeOverTables(bool rebuilds);
   [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
+  [[nodiscard]] KvError Purge(const PurgeOp& op);
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
   [[nodiscard]] Outcome ChangeSettings(const SettingsOp& op);
   void UseSettings(Settings settings);

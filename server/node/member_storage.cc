@@ -60,7 +60,8 @@ MemberStorage::MemberStorage(Links links, RecoveredMember* member)
                  .last_failure = member->rebuild_failure,
                  .is_archive_complete = environment_.is_archive_complete,
                  .on_failed = links_.on_failed,
-                 .on_stuck = environment_.on_store_damage}) {}
+                 .on_stuck = environment_.on_store_damage}),
+      purge_(PurgeOptions()) {}
 
 std::function<void(const Status&)> MemberStorage::StoreFailureHandler() {
   return [this](const Status& status) { installation_.OnStoreFailed(status); };
@@ -121,6 +122,36 @@ SnapshotInstallation::Options MemberStorage::InstallationOptions() {
           .on_installed = on_installed,
           .on_failed = [this](const Status& status) { fallback_.Fail(status); },
           .on_damage = on_damage};
+}
+
+Purge::Options MemberStorage::PurgeOptions() {
+  const auto on_replaced = [this] {
+    maintenance_.OnStateReplaced();
+    sender_.FreeStalled();
+  };
+  return {
+      .rewrite = {.roles = environment_.roles,
+                  .states = environment_.states,
+                  .apply = &apply_,
+                  .log = &writer_,
+                  .voided = &voided_,
+                  .disk = &disk_,
+                  .chunk_bytes = options_.snapshot_chunk_bytes,
+                  .bytes_per_s = options_.snapshot_bytes_per_s,
+                  .on_replaced = on_replaced,
+                  .on_failed = links_.on_failed},
+      .maintenance = &maintenance_,
+      .installation = &installation_,
+      .retention = &retention_,
+      .files = environment_.files,
+      .directory = options_.directory,
+      .is_archived = [this](Index last) { return !HasArchive() || machine().archived() >= last; }};
+}
+
+bool MemberStorage::HasArchive() const {
+  const auto now = view();
+  const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
+  return address == nullptr ? options_.expects_archive : !address->text.empty();
 }
 
 bool MemberStorage::TakeMessage(CoreMessage* wrapped) {
@@ -210,11 +241,8 @@ void MemberStorage::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft
 void MemberStorage::RequestLogCompaction(Index skipped) {
   const Index durable = apply_.machine().durable();
   if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  const auto now = view();
-  const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
-  const bool has_archive = address == nullptr ? options_.expects_archive : !address->text.empty();
-  retention_.TrackArchive(has_archive ? apply_.machine().archived() : durable, NowMs());
-  const Index target = retention_.Target(durable, skipped);
+  retention_.TrackArchive(HasArchive() ? apply_.machine().archived() : durable, NowMs());
+  const Index target = std::min(retention_.Target(durable, skipped), purge_.needs_log_after());
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }
 
@@ -252,6 +280,7 @@ void MemberStorage::Maintain() {
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
   fallback_.CheckStore(NowMs());
+  purge_.Advance();
 }
 
 void MemberStorage::Close(std::function<bool()> is_clean, OnceCallback<Status> done) {

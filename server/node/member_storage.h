@@ -20,6 +20,7 @@
 #include "server/node/integrity/value_repair.h"
 #include "server/node/member_recovery.h"
 #include "server/node/options.h"
+#include "server/node/purge.h"
 #include "server/node/shutdown.h"
 #include "server/node/snapshots/archive_fallback.h"
 #include "server/node/snapshots/snapshot_installation.h"
@@ -99,11 +100,14 @@ class MemberStorage {
   [[nodiscard]] const SnapshotInstallation& installation() const { return installation_; }
   [[nodiscard]] ArchiveFallback& fallback() { return fallback_; }
   [[nodiscard]] ValueRepair& value_repair() { return value_repair_; }
+  [[nodiscard]] Purge& purge() { return purge_; }
 
  private:
   [[nodiscard]] std::function<void(const Status&)> StoreFailureHandler();
   [[nodiscard]] SnapshotSender::Options SenderOptions();
   [[nodiscard]] SnapshotInstallation::Options InstallationOptions();
+  [[nodiscard]] Purge::Options PurgeOptions();
+  [[nodiscard]] bool HasArchive() const;
   void OnApplied(AppliedBatch batch);
   void OnValueRepaired(const ValueName& name);
   [[nodiscard]] uint64_t NowMs() const { return steps_.NowMs(); }
@@ -128,6 +132,7 @@ class MemberStorage {
   SnapshotInstallation installation_;
   ValueRepair value_repair_;
   ArchiveFallback fallback_;
+  Purge purge_;
 };
 
 }  // namespace keel::node

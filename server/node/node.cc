@@ -450,6 +450,7 @@ void Node::FinishStop() {
   storage_.record().Shutdown();
   storage_.installation().Shutdown();
   storage_.value_repair().Shutdown();
+  storage_.purge().Shutdown();
   requests_.leases().Shutdown();
   requests_.proposals().pending().Shutdown();
   requests_.reads().Shutdown();

@@ -121,7 +121,7 @@ class Node final : public TransportSink {
   }
   // Drops the entries up to `last` once the state has them durably, as a start does with damage.
   void DropDamagedLog(Index last) {
-    Post([this, last] { storage_.retention().OnDamage(last); });
+    Post([this, last] { storage_.retention().DropEarly(last); });
   }
   // Calls `done` once this member has deleted all versions that are compacted by now.
   void AwaitCompaction(OnceCallback<Status> done) { storage_.AwaitCompaction(std::move(done)); }
@@ -130,6 +130,12 @@ class Node final : public TransportSink {
   // executor.
   void Defragment(Executor* executor, OnceCallback<Status> done) {
     storage_.Defragment(executor, std::move(done));
+  }
+  // See Purge::Request.
+  void RequestPurge(Index index, OnceCallback<PurgeProgress> done) {
+    Post([this, index, done = std::move(done)]() mutable {
+      std::move(done)(storage_.purge().Request(index));
+    });
   }
   // Runs `task` on the apply role. Leases, sessions and users can be read only there.
   void RunOnApply(OnceCallback<const StateMachine&> task) { storage_.apply().Run(std::move(task)); }

@@ -62,6 +62,9 @@ void AddSession(const PartsPtr& parts, net::MethodTable* methods);
 // The methods of keel.api.Admin that list and change the settings of the cluster.
 void AddSettings(const PartsPtr& parts, net::MethodTable* methods);
 
+// The methods of keel.api.Admin that purge deleted data.
+void AddPurge(const PartsPtr& parts, net::MethodTable* methods);
+
 // keel.api.History: lists the changes of keys, and finds the revision at a time.
 void AddHistory(const PartsPtr& parts, net::MethodTable* methods);
 

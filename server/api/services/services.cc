@@ -102,6 +102,7 @@ void Services::Register(net::MethodTable* methods) {
   AddElection(parts_, methods);
   AddSession(parts_, methods);
   AddSettings(parts_, methods);
+  AddPurge(parts_, methods);
   AddHistory(parts_, methods);
   AddReleases(parts_, methods);
   AddStandby(parts_, methods);

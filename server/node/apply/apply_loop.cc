@@ -15,6 +15,8 @@ namespace {
 constexpr uint64_t kRepairRetryUs = 200'000;
 constexpr int kRepairRetriesMax = 150;
 
+Status ApplyHasEnded() { return Unavailable("the member has stopped applying entries"); }
+
 }  // namespace
 
 ApplyLoop::ApplyLoop(Options options, std::unique_ptr<StateMachine> machine)
@@ -48,6 +50,32 @@ void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::st
         [membership = machine_->membership(), done = std::move(done)]() mutable {
           std::move(done)(std::move(membership));
         });
+  });
+}
+
+void ApplyLoop::Pause(OnceCallback<Status> done) {
+  options_.roles.apply->Post([this, done = std::move(done)]() mutable {
+    is_paused_ = true;
+    options_.roles.node->Post([status = ended_ ? ApplyHasEnded() : Status(),
+                               done = std::move(done)]() mutable { std::move(done)(status); });
+  });
+}
+
+void ApplyLoop::Resume() {
+  options_.roles.apply->Post([this] {
+    is_paused_ = false;
+    Schedule();
+  });
+}
+
+void ApplyLoop::ResumeOn(std::shared_ptr<kv::Engine> engine, OnceCallback<Status> done) {
+  options_.roles.apply->Post([this, engine = std::move(engine), done = std::move(done)]() mutable {
+    const Status status = ended_ ? ApplyHasEnded() : machine_->MoveTo(std::move(engine));
+    // The old store is no longer the active one, so nothing more may be applied to it.
+    is_paused_ = !status.ok();
+    Schedule();
+    options_.roles.node->Post(
+        [status, done = std::move(done)]() mutable { std::move(done)(status); });
   });
 }
 
@@ -124,7 +152,7 @@ std::span<const raft::Entry> ApplyLoop::NextBatch(std::span<const raft::Entry> w
 
 void ApplyLoop::ApplyNextBatch() {
   scheduled_ = false;
-  if (ended_ || queue_.empty()) return;
+  if (ended_ || is_paused_ || queue_.empty()) return;
   const std::span<const raft::Entry> batch = NextBatch(std::span(queue_).subspan(applied_count_));
   if (options_.marker != nullptr) options_.marker->Begin(batch);
   const uint64_t began_us = options_.clock->MonotonicUs();

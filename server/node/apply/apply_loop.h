@@ -41,6 +41,11 @@ class ApplyLoop {
   void Apply(std::vector<raft::Entry> entries);
   // Replaces the state by the one in `engine`. `done` gets the membership that is stored there.
   void Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::string> done);
+  // Applies nothing until Resume or ResumeOn. `done` gets an error if the loop has ended.
+  void Pause(OnceCallback<Status> done);
+  void Resume();
+  // Resumes on an engine that has the same state; see StateMachine::MoveTo.
+  void ResumeOn(std::shared_ptr<kv::Engine> engine, OnceCallback<Status> done);
   // Makes all applied entries durable; the pool does the work.
   void Sync();
   // Makes the state durable and stops: later entries are not applied.
@@ -76,6 +81,7 @@ class ApplyLoop {
   std::vector<raft::Entry> queue_;
   size_t applied_count_ = 0;  // entries at the front of queue_ that are applied
   bool scheduled_ = false;
+  bool is_paused_ = false;
   Status damage_;    // not OK while the next entry waits for a repair
   int retries_ = 0;  // for that damage
   bool ended_ = false;

@@ -73,6 +73,14 @@ Status StateMachine::Install(std::unique_ptr<kv::Engine> engine) {
   return {};
 }
 
+Result<std::unique_ptr<StateMachine>> StateMachine::OpenCopy(
+    std::unique_ptr<kv::Engine> engine) const {
+  Options options = options_;
+  options.self = NodeId();
+  options.key_cache_bytes_max /= 8;
+  return Open(options, std::move(engine));
+}
+
 std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
   const MutexLock lock(&mutex_);
   return store_;

@@ -68,6 +68,12 @@ class StateMachine {
                                            std::span<const kv::LogPlace> places = {});
   // Replaces the state by that of a snapshot.
   Status Install(std::unique_ptr<kv::Engine> engine);
+  // Any thread. Opens a second state machine, which serves no client, on a copy of the state.
+  [[nodiscard]] Result<std::unique_ptr<StateMachine>> OpenCopy(
+      std::unique_ptr<kv::Engine> engine) const;
+  [[nodiscard]] std::shared_ptr<kv::Engine> ShareEngine() const { return engine_; }
+  // Continues on an engine that has the same state, so watchers and leases notice nothing.
+  Status MoveTo(std::shared_ptr<kv::Engine> engine) { return OpenStore(std::move(engine)); }
   // Any thread. The view keeps its engine alive.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const;
   // Any thread. The result keeps the store and its engine alive.

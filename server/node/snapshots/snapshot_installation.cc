@@ -59,7 +59,8 @@ Index SnapshotInstallation::AppliedOrNone() const {
 void SnapshotInstallation::DropStore() {
   const StateMachine& machine = options_.apply->machine();
   const bool is_empty = machine.view()->applied().IsNone() && machine.damage().ok();
-  if (is_empty || is_dropping_ || receiver_.is_held() || is_running() || has_replaced_state_)
+  if (is_empty || is_dropping_ || is_lent_ || receiver_.is_held() || is_running() ||
+      has_replaced_state_)
     return;
   is_dropping_ = true;
   receiver_.ActivateEmptyState([this](const Status& status) {
@@ -67,9 +68,15 @@ void SnapshotInstallation::DropStore() {
   });
 }
 
+bool SnapshotInstallation::Lend() {
+  is_lent_ =
+      receiver_.is_idle() && !is_running() && !is_dropping_ && is_store_usable_ && !NeedsNewState();
+  return is_lent_;
+}
+
 void SnapshotInstallation::OnChunk(NodeId from, SnapshotChunk chunk) {
   give_up_ms_ = 0;
-  if (!is_dropping_) receiver_.OnChunk(from, std::move(chunk), AppliedOrNone());
+  if (!is_dropping_ && !is_lent_) receiver_.OnChunk(from, std::move(chunk), AppliedOrNone());
 }
 
 void SnapshotInstallation::RunPeriodicTasks(NodeId leader, uint64_t now_ms) {

@@ -63,6 +63,10 @@ class SnapshotInstallation {
   // Gives the store up, to make room for a snapshot. No view may go back, so the node then ends
   // with StoreWasDropped(). The next start deletes the store, and keeps the log and the votes.
   void DropStore();
+  // A member has one incoming state, which a StoreRewrite needs too. Lend returns false while a
+  // snapshot uses or needs it. Otherwise snapshots are ignored until TakeBack, and are sent again.
+  [[nodiscard]] bool Lend();
+  void TakeBack() { is_lent_ = false; }
   // A running installation does not go on to the log.
   void Shutdown() { is_stopped_ = true; }
 
@@ -89,6 +93,7 @@ class SnapshotInstallation {
   size_t accepted_count_ = 0;
   bool is_stopped_ = false;
   bool is_dropping_ = false;
+  bool is_lent_ = false;
   std::atomic<bool> has_replaced_state_ = false;  // it still takes room on the disk
   bool has_reported_damage_ = false;
   std::atomic<bool> is_store_usable_ = true;

@@ -52,6 +52,7 @@ class SnapshotReceiver {
   void Hold() { held_ = true; }
   void Release() { held_ = false; }
   [[nodiscard]] bool is_held() const { return held_; }
+  [[nodiscard]] bool is_idle() const { return transfer_ == 0 && !finishing_; }
   // Makes the received state the active one, durably, and passes its engine to `done`. Until then
   // no other snapshot is accepted.
   void Finish(OnceCallback<Result<std::unique_ptr<kv::Engine>>> done);

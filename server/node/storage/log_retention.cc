@@ -111,7 +111,7 @@ void LogRetention::TrackArchive(Index archived, uint64_t now_ms) {
 }
 
 Index LogRetention::Target(Index durable, Index skipped) const {
-  skipped = std::max(skipped, damaged_);
+  skipped = std::max(skipped, unwanted_);
   Index needed = std::max(needed_after_, skipped);
   // All members keep these entries, because the next leader continues the archive.
   if (archive_hold_bytes_ != 0) {

@@ -47,9 +47,9 @@ class LogRetention {
 
   // Sets the size of the log that the disk has room for.
   void SetRoom(uint64_t size_bytes) { room_bytes_ = size_bytes; }
-  // The entries up to `last` may be unreadable. They are then kept only for the state, the archive
-  // and followers that still advance. Other members get a snapshot, as after a failed read.
-  void OnDamage(Index last) { damaged_ = std::max(damaged_, last); }
+  // Keeps the entries up to `last` only for the state, the archive and followers that still
+  // advance, because they may be unreadable or are being purged. Other members get a snapshot.
+  void DropEarly(Index last) { unwanted_ = std::max(unwanted_, last); }
 
   // Must be called when a snapshot that ends at `last` begins, advances or arrives.
   void OnSnapshotProgress(NodeId peer, Index last, uint64_t now_ms);
@@ -91,7 +91,7 @@ class LogRetention {
   Index base_;  // the entries up to here are deleted on disk, or about to be
   uint64_t checked_ms_ = 0;
   Index last_durable_;
-  Index damaged_;
+  Index unwanted_;
   uint64_t room_bytes_ = UINT64_MAX;
   uint64_t size_after_check_bytes_;
   uint64_t shrinks_to_bytes_ = 0;  // the lowest size for this period

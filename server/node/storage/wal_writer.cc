@@ -48,6 +48,26 @@ void WalWriter::Compact(const raft::Position& base) {
   });
 }
 
+void WalWriter::BeginFreshSegment(OnceCallback<Result<Index>> done) {
+  options_.roles.wal->Post([this, done = std::move(done)]() mutable {
+    const Status status =
+        failed_ || closed_ ? Unavailable("the log is closed") : log_->BeginFreshSegment();
+    if (!closed_ && IsFinal(status)) OnFailure(status);
+    options_.roles.node->Post(
+        [status, last = log_->last().index, done = std::move(done)]() mutable {
+          std::move(done)(status.ok() ? Result<Index>(last) : status);
+        });
+  });
+}
+
+void WalWriter::HasStaleSegments(OnceCallback<bool> done) {
+  options_.roles.wal->Post([this, done = std::move(done)]() mutable {
+    const bool has_stale = failed_ || log_->has_stale_segments();
+    options_.roles.node->Post(
+        [has_stale, done = std::move(done)]() mutable { std::move(done)(has_stale); });
+  });
+}
+
 void WalWriter::SetDamaged(bool is_damaged) {
   Require([this, is_damaged] { return vote_->SetDamaged(is_damaged); });
 }

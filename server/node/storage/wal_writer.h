@@ -52,6 +52,9 @@ class WalWriter {
   void WriteVote(const std::optional<raft::Vote>& vote, OnceCallback<> done);
   void Compact(const raft::Position& base);
   void SetDamaged(bool is_damaged);
+  // See Log::BeginFreshSegment. `done` gets the last entry of the stale segments.
+  void BeginFreshSegment(OnceCallback<Result<Index>> done);
+  void HasStaleSegments(OnceCallback<bool> done);
 
   struct Fetch {
     Index first;

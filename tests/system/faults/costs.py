@@ -178,7 +178,7 @@ ROOT_ONLY = {
     "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
     "keel.api.Setup": "Certify CreateToken ListTokens RevokeToken SaveCa",
-    "keel.api.Admin": "ListSettings SetSetting ResetSetting Upgrade GetClusterToken RevokeTokens",
+    "keel.api.Admin": "ListSettings SetSetting ResetSetting Upgrade GetClusterToken RevokeTokens PurgeHistory PurgeMember",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
     "keel.api.History": "Keep",
     "keel.api.Console": "ListSlowRequests ListArchive",

@@ -94,6 +94,8 @@ void PrintKeyCommands() {
   PrintCommand("command/txn", kv::TxnOp{.success = {kv::RangeRequest{.skip_count = true}}});
   PrintCommand("command/compact", kv::CompactOp{.revision = Revision(1)});
   PrintCommand("command/keep", kv::KeepHistoryOp{.prefix = "p", .for_ms = 1, .versions = 2});
+  PrintCommand("command/revision", kv::NewRevisionOp());
+  PrintCommand("command/purge", kv::PurgeOp{.revision = Revision(1)});
   PrintCommand("command/expire", kv::ExpireKeysOp());
 }
 

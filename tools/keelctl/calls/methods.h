@@ -48,6 +48,8 @@ inline constexpr std::string_view kResetSetting = "/keel.api.Admin/ResetSetting"
 inline constexpr std::string_view kUpgrade = "/keel.api.Admin/Upgrade";
 inline constexpr std::string_view kClusterToken = "/keel.api.Admin/GetClusterToken";
 inline constexpr std::string_view kRevokeTokens = "/keel.api.Admin/RevokeTokens";
+inline constexpr std::string_view kPurgeHistory = "/keel.api.Admin/PurgeHistory";
+inline constexpr std::string_view kPurgeMember = "/keel.api.Admin/PurgeMember";
 inline constexpr std::string_view kMetrics = "/keel.api.Metrics/Get";
 
 inline constexpr std::string_view kStandbyStatus = "/keel.api.Standby/Status";

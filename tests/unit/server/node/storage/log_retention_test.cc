@@ -44,7 +44,7 @@ TEST(LogRetention, AFollowerKeepsAllUntilItKnowsWhatTheOthersNeed) {
 TEST(LogRetention, DamagedEntriesAreKeptOnlyForTheStateAndTheArchive) {
   node::LogRetention retention = RetentionOfLog(/*archive_hold_bytes_max=*/1'000'000);
   retention.SetNeededAfter(Index(40));
-  retention.OnDamage(Index(950));
+  retention.DropEarly(Index(950));
   retention.TrackArchive(Index(500), 0);
   EXPECT_EQ(retention.Target(kLogEnd), Index(500));
   retention.TrackArchive(kLogEnd, 0);

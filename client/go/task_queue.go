@@ -31,7 +31,8 @@ type queueSettings struct {
 // A QueueOption is a setting for [Queue.Create]. Without it, an existing queue keeps its own.
 type QueueOption func(*queueSettings)
 
-// MaxAttempts sets after how many attempts a task becomes a dead letter. The default is 10.
+// MaxAttempts sets after how many attempts a task becomes a dead letter. The default is 36,
+// which take about a day with the default backoff.
 func MaxAttempts(attempts int) QueueOption {
 	return func(s *queueSettings) { s.maxAttempts = attempts }
 }

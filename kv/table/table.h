@@ -82,7 +82,7 @@ struct Table {
   std::string name;
   std::vector<TableIndex> indexes;
   bool is_queue = false;
-  uint64_t attempts_max = 10;
+  uint64_t attempts_max = 36;  // with this backoff, the last attempt comes after a day
   uint64_t backoff_ms = 1'000;
   std::vector<IndexShape> dropped = {};  // the newest ones, which only an explicit request revives
 

@@ -250,7 +250,8 @@ class Queue(Generic[T]):
     Args:
         name: The tasks are the keys that begin with this name and a slash.
         type: Any type that has a form in JSON.
-        max_attempts: After so many attempts a task becomes a dead letter; 10 in a new queue.
+        max_attempts: After so many attempts a task becomes a dead letter. A new queue has 36,
+            which take about a day with the default backoff.
         backoff: The pause after a task's first failure, which then doubles; 1 s in a new queue.
     """
 

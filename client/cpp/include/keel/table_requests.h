@@ -25,7 +25,7 @@ struct TableIndex {
 
 // 0 keeps the queue's present value, or else its default.
 struct QueueSettings {
-  int64_t max_attempts = 0;              // then a task becomes a dead letter; 10
+  int64_t max_attempts = 0;              // then a task becomes a dead letter; 36, about a day
   std::chrono::milliseconds backoff{0};  // after the first failure; it doubles up to an hour; 1 s
 };
 

@@ -310,6 +310,21 @@ TEST_F(TableTest, FailingTasksBecomeDeadLettersAndBlockNoOthers) {
   }
 }
 
+TEST_F(TableTest, ByDefaultAQueueTriesForADay) {
+  constexpr uint64_t kHourMs = 3'600'000;
+  world_.Apply(TableOp{.name = "mails", .is_queue = true});
+  ASSERT_EQ(Run({InsertOp{.table = "mails", .value = "1", .is_task = true}}), "ok");
+  const uint64_t began_ms = world_.now_ms;
+  while (CountTable(*world_.store().view(), Defined("mails"), world_.now_ms)->dead == 0) {
+    const std::string row =
+        world_.store().view()->Range({.keys = PrefixRange("mails/")})->kvs.at(0).value;
+    world_.now_ms = std::stoull(std::string(JsonFields::Parse(row)->Get(kDueField)));
+    ASSERT_EQ(Run({ClaimOp{"mails"}}), "ok");
+    ASSERT_EQ(Run({SettleOp{"mails", 1, Last<ClaimResult>().claim, SettleAction::kFail}}), "ok");
+  }
+  EXPECT_EQ((world_.now_ms - began_ms) / kHourMs, 24u);
+}
+
 TEST_F(TableTest, OneClaimBuriesOnlyOneLargeTask) {
   const std::string task =
       R"({"attempts":1,"due_ms":0,"body":")" + std::string(1'000'000, 'x') + "\"}";

@@ -163,7 +163,7 @@ ExitCode RunQueueDrop(CommandContext& context) {
 
 constexpr Flag kQueueCreateFlags[] = {
     {"max-attempts", 0, FlagKind::kInteger, "0",
-     "attempts before a task becomes a dead letter (10 for a new queue)"},
+     "attempts before a task becomes a dead letter (36 for a new queue: about a day)"},
     {"backoff", 0, FlagKind::kDuration, "0",
      "the wait after a task's first failure, which then doubles (1s for a new queue)"},
     kReviveFlag,

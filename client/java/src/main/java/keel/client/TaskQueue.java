@@ -35,7 +35,7 @@ public final class TaskQueue<T> {
     return new TaskQueue<>(name, type, QueueSettings.newBuilder(), CLAIM_MS);
   }
 
-  /** Sets the number of attempts after which a task becomes a dead letter. The default is 10. */
+  /** Sets after how many attempts a task becomes a dead letter. The default, 36, takes a day. */
   public TaskQueue<T> withMaxAttempts(long attempts) {
     long checked = Range.positive("number of attempts", attempts);
     return new TaskQueue<>(name, type, settings.toBuilder().setMaxAttempts(checked), claimMs);

@@ -91,6 +91,13 @@ const KeepRule* KeepRules::Find(std::string_view key) const {
   return &*std::prev(after);
 }
 
+const KeepRule* KeepRules::FindCovering(const KeyRange& keys) const {
+  const KeepRule* const rule = Find(keys.begin);
+  if (rule == nullptr || keys.IsSingle()) return rule;
+  const KeyRange all = PrefixRange(rule->prefix);
+  return all.IsOpen() || (!keys.IsOpen() && keys.end <= all.end) ? rule : nullptr;
+}
+
 Result<KvError> ChangeKeepRules(const KeepHistoryOp& op, Revision compacted, Engine* engine,
                                 WriteBatch* batch) {
   KEEL_ASSIGN_OR_RETURN(KeepRules all, KeepRules::Load(engine, nullptr));

@@ -39,6 +39,8 @@ struct KeepRules {
   [[nodiscard]] static Result<KeepRules> Load(Engine* engine, const EngineSnapshot* snapshot);
   // Returns the rule whose prefix the key has, or null.
   [[nodiscard]] const KeepRule* Find(std::string_view key) const;
+  // Returns the rule whose prefix all these keys have, or null.
+  [[nodiscard]] const KeepRule* FindCovering(const KeyRange& keys) const;
 
   uint64_t last_queue = 0;
   std::vector<KeepRule> rules;  // sorted by prefix; no prefix begins with another

@@ -1,9 +1,9 @@
 // Records when, by whom and why each revision was made.
 //
 // One record of the engine covers all revisions of a batch. It is a list of runs: the number of
-// revisions that have the same origin, the log time and the elapsed time as distances from those of
-// the previous run, the user and the note. An object collects the runs of the current batch and
-// belongs to the apply role.
+// revisions that have the same origin, the log time, the elapsed time and the changed bytes as
+// distances from those of the previous run, the user and the note. An object collects the runs of
+// the current batch and belongs to the apply role.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@
 #include "kv/command/command.h"
 #include "kv/engine/engine.h"
 #include "kv/index/layout.h"
-#include "kv/index/log_time.h"
+#include "kv/index/state.h"
 
 namespace keel::kv {
 
@@ -28,14 +28,24 @@ struct RevisionOrigin {
   friend bool operator==(const RevisionOrigin&, const RevisionOrigin&) = default;
 };
 
+// Consecutive revisions with the same origin.
+struct RevisionRun {
+  Revision first;
+  RevisionOrigin origin;
+  uint64_t changed_bytes = 0;  // StoreState::changed_bytes before the first of them
+};
+
 class RevisionTimes {
  public:
-  // Adds the next revision.
-  void Add(const LogClock& clock, const Origin& sender);
+  // Adds the next revision, whose changes state.changed_bytes must not include yet.
+  void Add(const StoreState& state, const Origin& sender);
   // Puts the record into the batch, if there are revisions. The last of them is `last`.
   void Flush(Revision last, WriteBatch* batch);
 
   [[nodiscard]] static Result<std::optional<RevisionOrigin>> Find(EngineIterator* iterator,
+                                                                  Revision revision);
+  // Returns the run of the revision or, if that has no record, the next run.
+  [[nodiscard]] static Result<std::optional<RevisionRun>> FindRun(EngineIterator* iterator,
                                                                   Revision revision);
 
  private:
@@ -45,7 +55,9 @@ class RevisionTimes {
   uint64_t revisions_ = 0;    // in runs_
   uint64_t previous_ms_ = 0;  // the time of the last run in runs_
   uint64_t previous_elapsed_ms_ = 0;
+  uint64_t previous_changed_bytes_ = 0;
   RevisionOrigin run_;
+  uint64_t run_changed_bytes_ = 0;
   uint64_t run_revisions_ = 0;
 };
 

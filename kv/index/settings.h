@@ -39,7 +39,7 @@ struct SettingInfo {
   uint64_t max = uint64_t{1} << 60;
 };
 
-// The retention "auto" compacts only a store that is this much larger than its live data.
+// The retention "auto" halves a history of this size, as ChangeBytes counts it (state.h).
 inline constexpr uint64_t kAutoHistoryBytes = uint64_t{256} << 20;
 inline constexpr uint64_t kKeptHistoryBytesDefault = 268'435'456;
 inline constexpr uint64_t kLeasesMaxDefault = 500'000;

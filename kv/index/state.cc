@@ -23,7 +23,8 @@ std::string EncodeState(const StoreState& state) {
   for (const uint64_t number :
        {state.applied.value(), state.applied_term.value(), state.revision.value(),
         state.compacted.value(), state.live_keys, state.live_bytes, state.auth_revision.value(),
-        FlagsOf(state), state.expiring_keys, state.next_expiry_ms}) {
+        FlagsOf(state), state.expiring_keys, state.next_expiry_ms, state.changed_bytes,
+        state.restored.value()}) {
     AppendVarint64(&out, number);
   }
   state.clock.AppendTo(&out);
@@ -35,7 +36,7 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   ByteReader reader(bytes);
   uint8_t format = 0;
   if (!reader.ReadByte(&format) || format != kStateFormat) return false;
-  uint64_t numbers[10] = {};
+  uint64_t numbers[12] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
   state->clock.ReadFrom(&reader);
   reader.ReadFixed64(&state->chain_hash);
@@ -51,6 +52,8 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   state->auth_revision = Revision(numbers[6]);
   state->expiring_keys = numbers[8];
   state->next_expiry_ms = numbers[9];
+  state->changed_bytes = numbers[10];
+  state->restored = Revision(numbers[11]);
   state->auth_enabled = (flags & kAuthEnabled) != 0;
   state->has_compacted = !state->compacted.IsNone() || (flags & kCompactedAtZero) != 0;
   return true;

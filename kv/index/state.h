@@ -22,10 +22,14 @@ struct StoreState {
   // Whether a compaction took place, even one at revision 0. In etcd the compacted revision starts
   // at -1, so that the first compaction at 0 succeeds and the second one does not.
   bool has_compacted = false;
+  // The revision to which a restore or a promotion has jumped. Clients may have seen other changes
+  // before it, so no watch may cross it, even if the history is kept.
+  Revision restored;
   LogClock clock;
   uint64_t chain_hash = 0;
   uint64_t live_keys = 0;
   uint64_t live_bytes = 0;      // live keys and their newest values
+  uint64_t changed_bytes = 0;   // the sum of ChangeBytes over all revisions, even compacted ones
   uint64_t expiring_keys = 0;   // live keys that have a deadline
   uint64_t next_expiry_ms = 0;  // none of them has an earlier one
   Revision auth_revision{1};
@@ -33,6 +37,13 @@ struct StoreState {
 
   friend bool operator==(const StoreState&, const StoreState&) = default;
 };
+
+// Returns what a change adds to the size of the history. It depends only on the data, so all
+// members agree on it, and a compaction takes it away before the disk has freed anything.
+[[nodiscard]] inline uint64_t ChangeBytes(std::string_view key, uint64_t replaced_value_bytes) {
+  constexpr uint64_t kRecordsBytes = 64;
+  return kRecordsBytes + key.size() + replaced_value_bytes;
+}
 
 [[nodiscard]] std::string EncodeState(const StoreState& state);
 [[nodiscard]] bool DecodeState(std::string_view bytes, StoreState* state);

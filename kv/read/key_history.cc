@@ -28,18 +28,13 @@ Result<HistoryStart> ReadStateAt(const ReadView& view, Revision revision) {
   return HistoryStart{revision, origin.has_value() ? origin->time_ms : 0};
 }
 
-bool IsUnder(const KeyRange& keys, const std::string& prefix) {
-  const KeyRange all = PrefixRange(prefix);
-  return keys.IsSingle() || all.IsOpen() || (!keys.IsOpen() && keys.end <= all.end);
-}
-
 }  // namespace
 
 Result<HistoryExtent> HistoryExtent::Of(const ReadView& view, const KeyRange& keys) {
   KEEL_ASSIGN_OR_RETURN(const KeepRules rules, KeepRules::Load(view.engine(), view.snapshot()));
-  const KeepRule* const rule = rules.Find(keys.begin);
+  const KeepRule* const rule = rules.FindCovering(keys);
   HistoryExtent extent;
-  if (rule == nullptr || !IsUnder(keys, rule->prefix)) {
+  if (rule == nullptr) {
     KEEL_ASSIGN_OR_RETURN(extent.start, ReadStateAt(view, std::max(view.compacted(), Revision(1))));
     return extent;
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "kv/index/kept_history.h"
 #include "kv/index/key_blocks.h"
 #include "kv/index/key_cache.h"
 #include "kv/index/revision_index.h"
@@ -32,6 +33,10 @@ Status TooLargeForEffort() { return ResourceExhausted("the value is too large fo
 
 std::unique_ptr<EngineIterator> ReadView::Iterate(bool fill_cache) const {
   return options_.engine->Iterate({.snapshot = options_.snapshot, .fill_cache = fill_cache});
+}
+
+bool ReadView::IsKept(const KeyRange& keys) const {
+  return options_.keep_rules->FindCovering(keys) != nullptr;
 }
 
 KvError ReadView::CheckRevision(Revision at) const {

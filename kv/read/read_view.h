@@ -29,6 +29,7 @@ class DeadRanges;
 class KeyBlocks;
 class KeyCache;
 class ValueCache;
+struct KeepRules;
 
 class ReadView final : public KeySource {
  public:
@@ -41,6 +42,9 @@ class ReadView final : public KeySource {
     std::shared_ptr<const TimeJumps> time_jumps;
     Revision revision;
     Revision compacted;
+    Revision restored;
+    uint64_t changed_bytes = 0;
+    std::shared_ptr<const KeepRules> keep_rules;  // only their prefixes are up to date
     Index keep_rules_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
@@ -67,6 +71,9 @@ class ReadView final : public KeySource {
   [[nodiscard]] const TimeJumps& time_jumps() const { return *options_.time_jumps; }
   [[nodiscard]] Revision revision() const override { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
+  // StoreState explains these two.
+  [[nodiscard]] Revision restored() const { return options_.restored; }
+  [[nodiscard]] uint64_t changed_bytes() const { return options_.changed_bytes; }
   // kv/store/switchover.h explains these three.
   [[nodiscard]] Fence fence() const { return options_.fence; }
   [[nodiscard]] uint64_t replaced_by() const { return options_.replaced_by; }
@@ -82,6 +89,8 @@ class ReadView final : public KeySource {
   [[nodiscard]] const Settings& settings() const { return *options_.settings; }
   // Differs from that of an earlier view of the store if the rules for kept history do.
   [[nodiscard]] Index keep_rules_changed() const { return options_.keep_rules_changed; }
+  // Returns whether all these keys are under one kept prefix. It does not read the disk.
+  [[nodiscard]] bool IsKept(const KeyRange& keys) const;
   // Returns the users and permissions of this view. The caller must check them before it reads from
   // the view for a client.
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }

@@ -158,7 +158,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   if (!KEEL_MUTANT(kRestoreRevision51)) {
     state.revision = state.revision + options.bump_revision;
     if (options.mark_compacted) {
-      state.compacted = state.revision;
+      state.compacted = state.restored = state.revision;
       state.has_compacted = true;
     }
   }

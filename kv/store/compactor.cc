@@ -31,9 +31,7 @@ void CountGarbageBytes(Engine* engine, const std::string& data_key) {
   engine->values()->CountGarbageBytes(kSampleEvery * record.pointer.size_bytes);
 }
 
-// Returns the size of a kept change. It depends only on the data, so all members agree on it.
 Result<uint64_t> MeasureKeptChange(Engine* engine, const RevisionRecord& change) {
-  constexpr uint64_t kRecordsBytes = 64;
   std::string bytes;
   DataRecord replaced;
   if (!change.previous.IsNone()) {
@@ -41,7 +39,7 @@ Result<uint64_t> MeasureKeptChange(Engine* engine, const RevisionRecord& change)
     KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
     if (found && !DecodeData(bytes, &replaced)) return UndecodableRecord(key);
   }
-  return kRecordsBytes + change.key.size() + replaced.value_bytes();
+  return ChangeBytes(change.key, replaced.value_bytes());
 }
 
 // `oldest` is at the origin of the queue's oldest revision.

@@ -175,6 +175,7 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
   const uint64_t come_bytes = key.size() + value.size();
   parts_.state->live_keys += old.has_value() ? 0 : 1;
   parts_.state->live_bytes += come_bytes - gone_bytes;
+  changed_bytes_ += ChangeBytes(key, old.has_value() ? old->value_bytes : 0);
   kv.key = Keep(key);
   kv.value = value_offset == 0 ? Keep(value) : source_.command.substr(value_offset, value.size());
   Record(key_hash, head, {.kind = EventKind::kPut, .kv = kv, .previous = previous});
@@ -214,6 +215,7 @@ void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) 
   deadlines_.Remove(key, old.expires_at_ms);
   parts_.state->live_keys -= 1;
   parts_.state->live_bytes -= key.size() + old.value_bytes;
+  changed_bytes_ += ChangeBytes(key, old.value_bytes);
   PutDeletion(key, old.mod);
 }
 
@@ -284,7 +286,8 @@ void PendingWrites::EndCommand() {
   if (!changed()) return;
   parts_.state->revision = parts_.state->revision.Next();
   static const Origin nobody;
-  times_.Add(parts_.state->clock, source_.sender != nullptr ? *source_.sender : nobody);
+  times_.Add(*parts_.state, source_.sender != nullptr ? *source_.sender : nobody);
+  parts_.state->changed_bytes += std::exchange(changed_bytes_, 0);
   sub_ = 0;
 }
 

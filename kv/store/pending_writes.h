@@ -180,6 +180,7 @@ class PendingWrites {
   ValueWriter values_;
   ChangePacker changes_;
   RevisionTimes times_;
+  uint64_t changed_bytes_ = 0;  // by the current command
   Source source_;
   // This memory is enough for most batches.
   std::unique_ptr<std::byte[]> arena_start_ =

@@ -238,7 +238,7 @@ Result<KvError> Standby::Promote(const PromoteOp& op) {
   // Clients may have seen later revisions of the source, which must not stand for other data here.
   StoreState& store = *parts_.store;
   parts_.pending->SkipTo(store.revision + op.bump_revision);
-  store.compacted = store.revision;
+  store.compacted = store.restored = store.revision;
   store.has_compacted = true;
   return KvError::kNone;
 }

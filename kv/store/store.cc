@@ -106,6 +106,7 @@ Status Store::Load() {
   time_jumps_ = std::make_shared<TimeJumps>(std::move(jumps));
   KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(options_.engine));
   UseSettings(std::move(settings));
+  KEEL_RETURN_IF_ERROR(LoadKeepRules());
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
   if (!standby().has_value()) KEEL_RETURN_IF_ERROR(TakeOverTables(/*rebuilds=*/false));
@@ -116,6 +117,12 @@ Status Store::Load() {
   archive_ = std::make_shared<ArchiveRecords>(std::move(archive));
   Publish();
   return Status::Ok();
+}
+
+Status Store::LoadKeepRules() {
+  KEEL_ASSIGN_OR_RETURN(KeepRules rules, KeepRules::Load(options_.engine, nullptr));
+  keep_rules_ = std::make_shared<const KeepRules>(std::move(rules));
+  return {};
 }
 
 ReadView Store::MakeView() const {
@@ -131,6 +138,9 @@ ReadView Store::MakeView() const {
        .time_jumps = time_jumps_,
        .revision = state_.revision,
        .compacted = state_.compacted,
+       .restored = state_.restored,
+       .changed_bytes = state_.changed_bytes,
+       .keep_rules = keep_rules_,
        .keep_rules_changed = keep_rules_changed_,
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
@@ -188,6 +198,7 @@ Status Store::Flush() {
   const std::span<const EventView> events = pending_.events();
   const std::optional<EventSummary>& summary = pending_.summary();
   KEEL_RETURN_IF_ERROR(key_map_.SaveIfDue(state_));
+  if (keep_rules_changed_ != view()->keep_rules_changed()) KEEL_RETURN_IF_ERROR(LoadKeepRules());
   Publish();
   if (options_.on_events && !events.empty()) options_.on_events(events);
   if (options_.on_many_events && summary.has_value()) options_.on_many_events(*summary);

@@ -157,6 +157,7 @@ class Store {
   void RecordArchive(const ArchiveRecord& record);
   [[nodiscard]] bool IsRefusedAsReadOnly(const Command& command) const;
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
+  Status LoadKeepRules();
   Status Flush();
   void Publish();
 
@@ -178,6 +179,7 @@ class Store {
   std::shared_ptr<const TimeJumps> time_jumps_;    // likewise
   std::shared_ptr<const Settings> settings_;       // likewise
   std::shared_ptr<const ArchiveRecords> archive_;  // likewise
+  std::shared_ptr<const KeepRules> keep_rules_;    // likewise
   Alarms alarms_;
   std::string membership_;
   uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait

@@ -8,6 +8,7 @@
 
 #include "base/mutant.h"
 #include "kv/index/revision_index.h"
+#include "kv/read/key_history.h"
 
 namespace keel::kv {
 
@@ -20,6 +21,47 @@ constexpr size_t kChunksPerCache = 64;
 constexpr size_t kChunkOverheadBytes = 1'024;
 constexpr uint64_t kRecentUses = 8;
 constexpr uint64_t kUnusedRevisionsMax = 100'000;
+// A read of a kept queue ends after the revision at which it has passed so many records.
+constexpr size_t kKeptRecordsPerRead = 20'000;
+
+// Makes the events of one read, and ends the read as HistoryCache::Read says.
+struct EventCollector {
+  // Returns false if the read must end.
+  [[nodiscard]] bool Add(Revision at, const RevisionRecord& change) {
+    if (at > view.revision()) return false;
+    if (change.kind == left_out) return true;
+    const bool begins_revision = found->empty() || found->back().revision != at;
+    is_full = !found->empty() && found_bytes >= bytes_max &&
+              (begins_revision || KEEL_MUTANT(kWatchHalfRevision48));
+    if (is_full) {
+      *next = begins_revision ? at : at.Next();
+      return false;
+    }
+    Result<Event> event = view.EventOf(at, change);
+    status = event.status();
+    if (!status.ok()) return false;
+    if (begins_revision) earlier_bytes = found_bytes;
+    found_bytes += sizeof(Event) + event->kv.key.size() + event->kv.value.size();
+    if (begins_revision) found->push_back({at, {}});
+    found->back().events.push_back(std::move(*event));
+    if (found_bytes - earlier_bytes <= revision_bytes_max) return true;
+    found->pop_back();
+    *next = at;
+    status = OutOfRange("the revision has too many events");
+    return false;
+  }
+
+  const ReadView& view;
+  size_t bytes_max = 0;
+  size_t revision_bytes_max = 0;
+  std::optional<EventKind> left_out;
+  std::vector<RevisionEvents>* found = nullptr;
+  Revision* next = nullptr;
+  Status status = {};
+  size_t found_bytes = 0;
+  size_t earlier_bytes = 0;  // of the revisions before the last found one
+  bool is_full = false;
+};
 
 }  // namespace
 
@@ -147,43 +189,42 @@ class HistoryCache::Chunk {
 Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
                           const KeyRange& keys, std::vector<RevisionEvents>* found, Revision* next,
                           std::optional<EventKind> left_out) {
-  Status status;
-  size_t found_bytes = 0;
-  size_t earlier_bytes = 0;  // of the revisions before the last found one
-  size_t passed_bytes = 0;
-  bool is_full = false;
+  EventCollector events{view, bytes_max, revision_bytes_max_, left_out, found, next};
   const auto add = [&](Revision at, const RevisionRecord& change) {
-    if (at > view.revision()) return false;
-    if (change.kind == left_out) return true;
-    const bool begins_revision = found->empty() || found->back().revision != at;
-    is_full = !found->empty() && found_bytes >= bytes_max &&
-              (begins_revision || KEEL_MUTANT(kWatchHalfRevision48));
-    if (is_full) {
-      *next = begins_revision ? at : at.Next();
-      return false;
-    }
-    Result<Event> event = view.EventOf(at, change);
-    status = event.status();
-    if (!status.ok()) return false;
-    if (begins_revision) earlier_bytes = found_bytes;
-    found_bytes += sizeof(Event) + event->kv.key.size() + event->kv.value.size();
-    if (begins_revision) found->push_back({at, {}});
-    found->back().events.push_back(std::move(*event));
-    if (found_bytes - earlier_bytes <= revision_bytes_max_) return true;
-    found->pop_back();
-    *next = at;
-    status = OutOfRange("the revision has too many events");
-    return false;
+    return events.Add(at, change);
   };
+  size_t passed_bytes = 0;
   do {
     KEEL_ASSIGN_OR_RETURN(const std::shared_ptr<const Chunk> chunk, ChunkAt(view, from));
     *next = std::min(chunk->end(), view.revision().Next());
     KEEL_RETURN_IF_ERROR(chunk->ForEach(view, keys, from, add));
     passed_bytes += chunk->is_on_disk() ? bytes_max_ : chunk->size_bytes();
     from = *next;
-  } while (status.ok() && !is_full && from <= view.revision() &&
+  } while (events.status.ok() && !events.is_full && from <= view.revision() &&
            passed_bytes < bytes_max_ / kChunksPerCache);
-  return status;
+  return events.status;
+}
+
+Status HistoryCache::ReadKept(const ReadView& view, const HistoryExtent& extent, Revision from,
+                              size_t bytes_max, const KeyRange& keys,
+                              std::vector<RevisionEvents>* found, Revision* next,
+                              std::optional<EventKind> left_out) const {
+  EventCollector events{view, bytes_max, revision_bytes_max_, left_out, found, next};
+  *next = extent.queued.Next();
+  const auto iterator = view.Iterate(/*fill_cache=*/false);
+  KeptIterator records(iterator.get(), {extent.queue, from});
+  // A step of the compactor that is under way may have queued a part of a later revision.
+  for (size_t passed = 0; records.Next() && records.revision() <= extent.queued; ++passed) {
+    if (!records.is_origin()) {
+      const RevisionRecord& change = records.change();
+      if (keys.Contains(change.key) && !events.Add(records.revision(), change)) break;
+    } else if (passed >= kKeptRecordsPerRead) {
+      *next = records.revision();
+      break;
+    }
+  }
+  KEEL_RETURN_IF_ERROR(records.status());
+  return events.status;
 }
 
 Result<std::shared_ptr<const HistoryCache::Chunk>> HistoryCache::ChunkAt(const ReadView& view,

@@ -22,6 +22,8 @@
 
 namespace keel::kv {
 
+struct HistoryExtent;
+
 class HistoryCache {
  public:
   struct Options {
@@ -38,6 +40,12 @@ class HistoryCache {
   Status Read(const ReadView& view, Revision from, size_t bytes_max, const KeyRange& keys,
               std::vector<RevisionEvents>* found, Revision* next,
               std::optional<EventKind> left_out = {});
+
+  // The same from the queue of a kept prefix, which must have the revisions from `from` to
+  // extent.queued. Few watchers come back that late, so nothing is cached.
+  Status ReadKept(const ReadView& view, const HistoryExtent& extent, Revision from,
+                  size_t bytes_max, const KeyRange& keys, std::vector<RevisionEvents>* found,
+                  Revision* next, std::optional<EventKind> left_out) const;
 
   // Frees the memory if many revisions have been made since the last Read.
   void DropIfUnused(Revision current);

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
+#include "kv/read/key_history.h"
 
 namespace keel::kv {
 
@@ -72,21 +73,31 @@ size_t PayloadBytes(const WatchedRevision& watched) {
   return bytes;
 }
 
-// The compacted revision decides, not whether the compactor has already deleted the version.
-bool HasPrevious(const EventView& event, const ReadView& view) {
-  return !event.previous.IsNone() && event.kv.mod.Prev() >= view.compacted();
+// The compacted revision decides, not whether the compactor has already deleted the version. Under
+// a kept prefix the version lasts for as long as the event does.
+bool HasPrevious(const EventView& event, const WatchRequest& request, const ReadView& view) {
+  return !event.previous.IsNone() &&
+         (event.kv.mod.Prev() >= view.compacted() || view.IsKept(request.keys));
+}
+
+// Returns the first revision from which a watcher of these kept keys gets every change.
+Revision FirstKeptRevision(const HistoryExtent& extent, const ReadView& view) {
+  // Revision 1 has no changes, so a history that begins there is complete.
+  const Revision known = extent.start.revision;
+  const Revision first = known == Revision(1) ? known : known.Next();
+  return std::min(std::max(first, view.restored()), view.compacted());
 }
 
 // Reads the previous versions that `watched` lacks, and returns their positions in it. Returns
 // OUT_OF_RANGE if they take more than `bytes_max`.
-Result<std::vector<size_t>> ReadPrevious(const ReadView& view, size_t bytes_max,
-                                         WatchedRevision* watched) {
+Result<std::vector<size_t>> ReadPrevious(const ReadView& view, const WatchRequest& request,
+                                         size_t bytes_max, WatchedRevision* watched) {
   size_t size_bytes = 0;
   std::vector<size_t> positions;
   watched->previous.resize(watched->picked.size());
   for (size_t i = 0; i < watched->picked.size(); ++i) {
     const EventView& event = watched->revision.events[watched->picked[i]];
-    if (watched->previous[i] != nullptr || !HasPrevious(event, view)) continue;
+    if (watched->previous[i] != nullptr || !HasPrevious(event, request, view)) continue;
     KEEL_ASSIGN_OR_RETURN(auto previous, view.VersionAt(event.kv.key, event.previous));
     if (!previous.has_value()) continue;
     watched->previous[i] = Share(std::move(*previous));
@@ -268,6 +279,8 @@ void WatchHub::SkipIfUnconcerned(Watcher* watcher) const {
 
 bool WatchHub::ChooseRing(Watcher* watcher, const ReadView& view) const {
   if (!InRing(watcher->next)) SkipIfUnconcerned(watcher);
+  watcher->request.starts_compacted &= watcher->next < view.compacted();
+  if (watcher->request.starts_compacted) return false;
   // The ring also has revisions that are compacted.
   if (watcher->next < view.compacted()) watcher->avoids_ring = false;
   return InRing(watcher->next) && !watcher->avoids_ring;
@@ -334,7 +347,8 @@ std::optional<WatchedRevision> WatchHub::PullFromRing(Watcher* watcher, Pulling*
     bool is_complete = true;
     for (size_t i = 0; watcher->request.previous && i < watched.picked.size(); ++i) {
       const uint32_t index = watched.picked[i];
-      const bool exists = HasPrevious(entry.revision.events[index], pulling->view);
+      const bool exists =
+          HasPrevious(entry.revision.events[index], watcher->request, pulling->view);
       watched.previous.push_back(exists ? FindPrevious(entry, index) : nullptr);
       if (exists && watched.previous.back() == nullptr) is_complete = false;
     }
@@ -354,14 +368,25 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
   const ReadView& view = pulling->view;
   Pulled& pulled = pulling->pulled;
   std::vector<RevisionEvents> found;
-  if (next < view.compacted()) {
-    pulled.compacted = view.compacted();
+  HistoryExtent extent;
+  Revision first = view.compacted();
+  if (next < first && view.IsKept(request.keys)) {
+    KEEL_ASSIGN_OR_RETURN(extent, HistoryExtent::Of(view, request.keys));
+    first = FirstKeptRevision(extent, view);
+  }
+  if (next < first) {
+    pulled.compacted = first;
   } else if (next <= view.revision()) {
     std::optional<EventKind> left_out;
     if (request.without_puts) left_out = EventKind::kPut;
     if (request.without_deletes) left_out = EventKind::kDelete;
+    // The revision index still has the compacted changes that the compactor has not queued yet.
+    const size_t bytes_max = pulling->bytes_max;
     const Status read =
-        history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next, left_out);
+        next <= extent.queued
+            ? history_.ReadKept(view, extent, next, bytes_max, request.keys, &found, &next,
+                                left_out)
+            : history_.Read(view, next, bytes_max, request.keys, &found, &next, left_out);
     if (read.code() != Code::kOutOfRange) KEEL_RETURN_IF_ERROR(read);
     if (found.empty()) EndIfTooLarge(read, next, &pulled);
   }
@@ -375,7 +400,8 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
     watched.picked = Pick(request, false, watched.revision);
     if (watched.picked.empty()) continue;
     if (request.previous) {
-      const Status read = ReadPrevious(view, options_.revision_bytes_max, &watched).status();
+      const Status read =
+          ReadPrevious(view, request, options_.revision_bytes_max, &watched).status();
       if (EndIfTooLarge(read, watched.revision.number(), &pulled)) break;
       KEEL_RETURN_IF_ERROR(read);
     }
@@ -417,9 +443,10 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
   while (InRing(At(id).next)) {
     std::optional<WatchedRevision> incomplete = PullFromRing(&At(id), &pulling);
     if (!incomplete.has_value()) break;
+    const WatchRequest request = At(id).request;
     lock.Unlock();
     const Result<std::vector<size_t>> positions =
-        ReadPrevious(view, options_.revision_bytes_max, &*incomplete);
+        ReadPrevious(view, request, options_.revision_bytes_max, &*incomplete);
     if (EndIfTooLarge(positions.status(), incomplete->revision.number(), &pulling.pulled)) break;
     // The next pull reports the failure, so that the revisions before it are not lost.
     if (!positions.ok() && !pulling.pulled.revisions.empty()) break;

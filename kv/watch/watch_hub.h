@@ -1,6 +1,7 @@
 // Delivers to every watcher each change of its range exactly once, in the order of revisions and in
 // whole revisions, from its start revision on. If the start is compacted, the hub reports that
-// instead.
+// instead, unless the range is under a kept prefix whose history reaches back to the start
+// (kv/index/kept_history.h).
 //
 // All watchers share one ring buffer of limited size with the newest revisions. It is empty while
 // nobody watches. A watcher consists of a range and the next revision that it must read. Publish
@@ -56,6 +57,9 @@ struct WatchRequest {
   bool previous = false;
   bool without_puts = false;
   bool without_deletes = false;
+  // The start was compacted when the watch began. The ring may still have it, but then only the
+  // kept history decides whether the watcher gets it.
+  bool starts_compacted = false;
 };
 
 // Ascending indexes. The first one needs no allocation, because most revisions change one key.

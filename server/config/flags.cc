@@ -171,10 +171,11 @@ DEFINE_validator(audit_log_max_files, IsPositive);
 
 DEFINE_choice(auto_compaction_mode, "periodic", "revision",
               "Storage: Unit of --auto-compaction-retention: periodic or revision.");
-DEFINE_string(auto_compaction_retention, "auto",
-              "Storage: History to keep: a duration, a number of hours or, with "
-              "--auto-compaction-mode revision, a number of revisions; 0 keeps all, as etcd does "
-              "by default; auto keeps all until it takes 256 MiB, and then the last hour.");
+DEFINE_string(
+    auto_compaction_retention, "auto",
+    "Storage: History to keep: a duration, a number of hours or, with "
+    "--auto-compaction-mode revision, a number of revisions; 0 keeps all, as etcd does "
+    "by default; auto drops the older half whenever it takes 256 MiB, but never the last hour.");
 DEFINE_int64(quota_backend_bytes, 0,
              "Storage: Largest size of the stored data, history included, in bytes; at this size "
              "history is shortened, and if that is not enough, writes fail with NOSPACE. 0 is no "

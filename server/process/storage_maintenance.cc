@@ -9,11 +9,11 @@ namespace keel::server {
 
 void StorageMaintenance::Start() {
   auto_compaction_ = std::make_unique<AutoCompaction>(
-      CompactionPlan::Options{.mode = config_.compaction_mode,
-                              .retention_ms = config_.compaction_retention_ms,
-                              .retention_revisions = config_.compaction_retention_revisions},
+      HistoryRetention{.mode = config_.compaction_mode,
+                       .age_ms = config_.compaction_retention_ms,
+                       .revisions = config_.compaction_retention_revisions},
       AutoCompaction::Environment{
-          .node = environment_.node, .clock = environment_.clock, .executor = environment_.client});
+          .node = environment_.node, .clock = environment_.clock, .executor = environment_.pool});
   auto_compaction_->Start();
   quota_ = std::make_unique<Quota>(Quota::Options{.node = environment_.node,
                                                   .executor = environment_.client,

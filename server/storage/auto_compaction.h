@@ -1,16 +1,17 @@
-// Compacts the history automatically, after a time or to a number of revisions, as etcd does.
+// Compacts the history automatically: by its age or to a number of revisions, as etcd does, or by
+// its size.
 //
 // By default etcd never compacts, so a quiet watch can resume at its old revision after any time.
-// Our default, "auto", therefore keeps all history until it is large, and then keeps an hour of it.
+// Our default, "auto", therefore keeps all history until it is large. It then drops the older half,
+// but never the last hour.
 //
-// Every member records which revision was the newest at which time, so that any new leader knows
-// what is old. Only the leader proposes compactions. CompactionPlan decides and has no clock.
-// AutoCompaction runs it on an executor, to which it belongs.
+// The store records the elapsed time and the changed bytes at each revision, so a restart or a new
+// leader loses neither ages nor sizes. The size is not that of the files, which also hold kept
+// history, and garbage that is not freed yet. Only the leader proposes compactions. PlanCompaction
+// decides and has no clock. AutoCompaction belongs to an executor that may wait for the disk.
 #pragma once
 
 #include <cstdint>
-#include <deque>
-#include <optional>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -20,58 +21,46 @@ namespace keel::server {
 
 enum class CompactionMode : uint8_t { kPeriodic, kRevision, kAuto };
 
-class CompactionPlan {
- public:
-  struct Options {
-    CompactionMode mode = CompactionMode::kPeriodic;
-    uint64_t retention_ms = 0;         // for kPeriodic; 0: never compact
-    uint64_t retention_revisions = 0;  // for kRevision; 0: never compact
-  };
-  explicit CompactionPlan(const Options& options) : options_(options) {}
-
-  void SetOptions(const Options& options) { options_ = options; }
-  // How often to call Next(); 0: never.
+struct HistoryRetention {
+  // Returns the time between two compactions; 0: there are none.
   [[nodiscard]] uint64_t PeriodMs() const;
-  struct Now {
-    uint64_t monotonic_ms = 0;
-    Revision revision;
-    Revision compacted;
-  };
-  // Returns the revision to compact to now, if any.
-  [[nodiscard]] std::optional<Revision> Next(const Now& now);
 
- private:
-  struct Sample {
-    uint64_t at_ms = 0;
-    Revision revision;
-  };
-  Options options_;
-  std::deque<Sample> samples_;  // samples of one retention time; PeriodMs() limits their number
+  CompactionMode mode = CompactionMode::kPeriodic;
+  uint64_t age_ms = 0;                          // for kPeriodic; 0: never compact
+  uint64_t revisions = 0;                       // for kRevision; 0: never compact
+  uint64_t size_bytes = kv::kAutoHistoryBytes;  // for kAuto
 };
+
+struct CompactionPlan {
+  Revision target;          // none: no compaction is due
+  bool awaits_age = false;  // one will be due later, even without any further write
+};
+// `elapsed_ms` is the elapsed time of the log now. Requires retention.PeriodMs() != 0.
+[[nodiscard]] Result<CompactionPlan> PlanCompaction(const HistoryRetention& retention,
+                                                    const kv::ReadView& view, uint64_t elapsed_ms);
 
 class AutoCompaction {
  public:
   struct Environment {
     node::Node* node = nullptr;
-    const Clock* clock = nullptr;
+    const Clock* clock = nullptr;  // that of the node
     Executor* executor = nullptr;
   };
-  // The options hold while the cluster has no setting.
-  AutoCompaction(const CompactionPlan::Options& options, const Environment& environment)
-      : flags_(options), plan_(options), environment_(environment) {}
-  void Start() {
-    planned_ms_ = environment_.clock->MonotonicMs();
-    Poll();
-  }
+  // The flags hold while the cluster has no setting.
+  AutoCompaction(const HistoryRetention& flags, const Environment& environment)
+      : flags_(flags), environment_(environment) {}
+  void Start();
 
  private:
   void Poll();
-  void Compact(const kv::ReadView& view, bool only_if_large);
+  void CompactIfDue();
+  void Compact(const HistoryRetention& retention, const kv::ReadView& view, uint64_t period_ms);
 
-  const CompactionPlan::Options flags_;
-  CompactionPlan plan_;
+  const HistoryRetention flags_;
   const Environment environment_;
-  uint64_t planned_ms_ = 0;  // when the plan was last asked
+  uint64_t planned_ms_ = 0;  // the time of the last plan
+  Term term_;                // of the newest view
+  uint64_t term_began_ms_ = 0;
 };
 
 }  // namespace keel::server

@@ -14,13 +14,14 @@ namespace {
 
 // How many compactions in a row may fail to free a tenth of the quota before the alarm is raised.
 // Writes may use the space as fast as it is freed.
-constexpr int kCompactionsMax = 4;
+constexpr int kCompactionsMax = 5;
+// So many compactions in a row drop only the older half of the history. Later ones drop the rest.
+constexpr int kHalvings = 2;
 // Under the alarm, a compaction is repeated after this many polls, then after twice as many.
 constexpr uint64_t kFirstRetryPolls = 32;
 // Claims may take a quarter of the reserve, so they must be compacted well before.
 constexpr uint64_t kAlarmStepBytesMax = uint64_t{32} << 20;
-// The leader compacts for a voter after 2, 4, 8 and so on polls, up to this many. The first time it
-// keeps the newer half of the history.
+// The leader compacts for a voter after 2, 4, 8 and so on polls, up to this many.
 constexpr uint64_t kVoterPollsMax = 1'024;
 
 }  // namespace
@@ -66,7 +67,7 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
   const Revision last = std::max(Revision(now.revision.value() - 1), now.compacted);
   if (now.is_raised) return NextUnderAlarm(last, now);
   if (compactions_ == kCompactionsMax) return {.action = Action::kRaise};
-  if (compactions_++ > 0) return CompactHistory(last, now);
+  if (compactions_++ >= kHalvings) return CompactHistory(last, now);
   const uint64_t kept = last.value() - now.compacted.value();
   return CompactHistory(Revision(last.value() - kept / 2), now);
 }
@@ -246,7 +247,8 @@ void Quota::CompactForVoter(const QuotaPlan::Now& now) {
   const bool is_due = (polls > 1 && std::has_single_bit(polls)) || polls % kVoterPollsMax == 0;
   const uint64_t revisions = now.revision.value() - now.compacted.value();
   if (!is_due || revisions == 0) return;
-  const Revision target(now.revision.value() - (polls == 2 ? revisions / 2 : revisions > 1));
+  const bool halves = polls <= (uint64_t{1} << kHalvings);
+  const Revision target(now.revision.value() - (halves ? revisions / 2 : revisions > 1));
   KEEL_LOG(kWarning, "compaction_for_voter").Number("compact_revision", target);
   CompactHistory(target);
 }

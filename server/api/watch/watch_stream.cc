@@ -143,7 +143,9 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   const int64_t start = request.start_revision();
   wanted.start = start > 0 ? Revision(static_cast<uint64_t>(start)) : now.Next();
   // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
-  const bool is_compacted = wanted.start < view->compacted();
+  // Only the disk tells how far a kept history reaches, so the first pull decides about that.
+  wanted.starts_compacted = wanted.start < view->compacted();
+  const bool is_compacted = wanted.starts_compacted && !view->IsKept(keys);
   if (!is_compacted) refused = memory_.TryResize(memory_.size_bytes() + WatcherBytes(keys));
   if (!refused.ok()) return Refuse(refused);
   pb::WatchResponse created = Head(id, now);

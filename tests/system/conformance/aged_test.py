@@ -91,22 +91,58 @@ def test_an_election_and_a_quiet_watch_go_on_after_hours_and_a_restart(cluster):
 
 @pytest.mark.heavy
 @pytest.mark.parametrize("setting", [None, "auto"])
-def test_a_large_history_is_shortened_to_an_hour(cluster, setting):
+def test_a_large_history_loses_its_older_half_once_but_not_its_last_hour(cluster, setting):
     clock = Clock(cluster)
     cluster.start(*(["--auto-compaction-retention=0"] if setting else []))
     member = cluster.members[0]
-    if setting:
-        assert cluster.run_client(program_path("keelctl"), "settings", "set", "auto-compaction-retention", setting).returncode == 0
+    # The kept history holds the space after the compaction.
+    for words in (("settings", "set", "auto-compaction-retention", setting), ("history", "keep", "hot", "--for=30d")) if setting else ():
+        assert cluster.run_client(program_path("keelctl"), *words).returncode == 0
     for _ in range(260):
         assert member.put("hot", "v" * (1 << 20))
 
-    def has_compacted():
+    def step():
         clock.advance(STEP_S)
         assert member.put("step", "")
         return compacted(cluster)
 
-    oldest = wait_for("a compaction", has_compacted)
-    assert member.metric("etcd_debugging_mvcc_current_revision") - oldest >= STEPS_PER_HOUR
+    for _ in range(STEPS_PER_HOUR // 2):
+        assert not step()
+    restart(cluster)
+    oldest = wait_for("a compaction", step, timeout_s=120)
+    assert 125 <= oldest <= 135
+    assert member.metric("etcd_debugging_mvcc_current_revision") - 261 >= STEPS_PER_HOUR - 1
+    restart(cluster)  # a new leader plans at once
+    for _ in range(2 * STEPS_PER_HOUR):
+        assert step() == oldest
+
+
+def test_an_idle_member_that_restarts_often_forgets_a_deleted_value_at_its_age(cluster):
+    clock = Clock(cluster)
+    cluster.start()
+    member = cluster.members[0]
+
+    def keelctl(*words):
+        result = cluster.run_client(program_path("keelctl"), *words)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
+
+    def idle_until_a_command(minutes):
+        clock.advance(60 * (minutes - 6))
+        index = member.last_index()  # any later entry has the time of that step
+        clock.advance(60 * 6)
+        wait_for("the log records the time", lambda: member.last_index() > index or compacted(cluster) == 3)
+
+    keelctl("settings", "set", "auto-compaction-retention", "1h")
+    keelctl("put", "ann", "7 Elm Street")
+    keelctl("del", "ann")
+    for _ in range(2):
+        idle_until_a_command(25)
+        restart(cluster)
+        assert "7 Elm Street" in keelctl("history", "ann")
+    wait_for("a compaction", lambda: idle_until_a_command(6) or compacted(cluster) == 3)
+    assert member.metric("keel_clock_seconds") < time.time() + 105 * 60, "the restarts have lost the age"
+    assert "7 Elm Street" not in cluster.run_client(program_path("keelctl"), "history", "ann").stdout
 
 
 class Program:

@@ -140,8 +140,7 @@ TEST_F(StaleSettingsTest, ANewLeaderDoesNotArchiveWithThem) {
 TEST_F(StaleSettingsTest, ANewLeaderDoesNotCompactWithThem) {
   node_test::SimExecutor thread(&cluster_.world(), {});
   AutoCompaction compaction(
-      {.retention_ms = 50},
-      {.node = &stale_->node(), .clock = &stale_->clock(), .executor = &thread});
+      {.age_ms = 50}, {.node = &stale_->node(), .clock = &stale_->clock(), .executor = &thread});
   compaction.Start();
   LeadWithout(SetTo(Setting::kCompactionRetention, "0"));
   cluster_.world().RunFor(200'000);
@@ -150,6 +149,27 @@ TEST_F(StaleSettingsTest, ANewLeaderDoesNotCompactWithThem) {
   Commit(SetTo(Setting::kCompactionRetention, "2rev"));
   ASSERT_TRUE(cluster_.world().RunUntil(
       [&] { return stale_->node().view()->compacted() == Revision(4); }, 310'000'000));
+}
+
+TEST_F(StaleSettingsTest, AnIdleHistoryAgesEvenIfEachTermIsShorterThanAPeriod) {
+  node_test::SimExecutor thread(&cluster_.world(), {});
+  AutoCompaction compaction(
+      {.age_ms = 30'000},
+      {.node = &stale_->node(), .clock = &stale_->clock(), .executor = &thread});
+  compaction.Start();
+  node_test::SimMember* const other = cluster_.Leader();
+  const auto hand_over = [&](node_test::SimMember* to) {
+    cluster_.Leader()->node().TransferLeadership(to->id(), [](raft::TransferOutcome) {});
+    return cluster_.world().RunUntil([&] { return cluster_.Leader() == to; }, 5'000'000);
+  };
+  int terms = 0;
+  for (; stale_->node().view()->compacted() != stale_->node().view()->revision(); ++terms) {
+    ASSERT_LT(terms, 40);
+    ASSERT_TRUE(hand_over(stale_));
+    cluster_.world().RunFor(2'000'000);
+    ASSERT_TRUE(hand_over(other));
+  }
+  EXPECT_GE(terms, 14);
 }
 
 TEST_F(StaleSettingsTest, AFollowerDoesNotEnforceAnOldQuota) {

@@ -5,7 +5,6 @@
 #include "server/metrics/health.h"
 #include "server/metrics/metrics.h"
 #include "server/process/start/join.h"
-#include "server/storage/auto_compaction.h"
 
 namespace keel::server {
 namespace {
@@ -67,30 +66,6 @@ TEST(Join, RejectsAClusterWithAnotherToken) {
   JoiningMember stranger = kTwo;
   stranger.token = "other";
   EXPECT_EQ(FindSelf(Running({kOne}), stranger).status().code(), Code::kFailedPrecondition);
-}
-
-TEST(CompactionPlan, PeriodicModeKeepsTheHistoryForTheRetention) {
-  CompactionPlan plan({.retention_ms = 1'000});
-  EXPECT_EQ(plan.PeriodMs(), 100u);
-  for (uint64_t ms = 0; ms < 1'000; ms += 100) {
-    EXPECT_FALSE(plan.Next({ms, Revision(ms + 1), Revision()}).has_value()) << ms;
-  }
-  EXPECT_EQ(plan.Next({1'000, Revision(1'001), Revision()}), Revision(1));
-  EXPECT_EQ(plan.Next({1'100, Revision(1'101), Revision(1)}), Revision(101));
-  // There are no new revisions, and no revision is compacted twice.
-  EXPECT_FALSE(plan.Next({1'200, Revision(1'101), Revision(900)}).has_value());
-}
-
-TEST(CompactionPlan, RevisionModeKeepsANumberOfRevisions) {
-  CompactionPlan plan({.mode = CompactionMode::kRevision, .retention_revisions = 100});
-  EXPECT_FALSE(plan.Next({0, Revision(100), Revision()}).has_value());
-  EXPECT_EQ(plan.Next({0, Revision(150), Revision()}), Revision(50));
-  EXPECT_FALSE(plan.Next({0, Revision(150), Revision(50)}).has_value());
-}
-
-TEST(CompactionPlan, ZeroRetentionDisablesCompaction) {
-  EXPECT_EQ(CompactionPlan({}).PeriodMs(), 0u);
-  EXPECT_EQ(CompactionPlan({.mode = CompactionMode::kRevision}).PeriodMs(), 0u);
 }
 
 constexpr metrics::Finding kWell{.reads = true, .reads_locally = true, .has_leader = true};

@@ -39,6 +39,7 @@ TEST_F(QuotaPlanTest, CompactsHistoryBeforeRaisingTheAlarm) {
   EXPECT_EQ(Next(999, 100), QuotaPlan::Step());
   EXPECT_EQ(Next(1'000, 100), CompactHistoryTo(50));
   EXPECT_EQ(Next(950, 110), QuotaPlan::Step()) << "the first compaction freed enough";
+  EXPECT_EQ(Next(1'001, 111), CompactHistoryTo(80));
   EXPECT_EQ(Next(1'001, 120), CompactHistoryTo(119));
   // Each time, new writes fill the freed space at once. The plan tries a few more compactions and
   // then raises the alarm.

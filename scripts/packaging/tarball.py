@@ -9,13 +9,15 @@ from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, n
 from scripts.packaging.sbom import write_sbom
 from scripts.packaging.wheel import write_programs_wheel
 
-TEXTS = ("LICENSE", "CHANGELOG.md", "deploy/keeld.service", "deploy/keeld.flags")
+TEXTS = ("LICENSE", "CHANGELOG.md", "deploy/keeld.service", "deploy/keeld.flags", "deploy/keel-feed@.service", "deploy/feed.env",
+         "deploy/keel-retire@.service", "deploy/keel-retire@.timer", "deploy/retire.env")
 README = """Keel {version}, for Linux with glibc 2.34 or later
 
 The programs in bin/ load their libraries from lib/, so keep both folders together. Add bin/ to your
 PATH, or make symbolic links to the programs. `keelctl demo` gives a tour.
 
-keeld.service and keeld.flags are examples for systemd. licenses/ has the licenses of the libraries,
+keeld.service and keeld.flags are examples for systemd. The other units, with feed.env and
+retire.env, copy and move rows to PostgreSQL. licenses/ has the licenses of the libraries,
 which come from Debian's packages. Two are changed: libstdc++ and libcrypt no longer ask for
 glibc 2.36, because libkeel-arc4random.so has the functions that they need of it.
 """

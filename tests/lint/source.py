@@ -9,7 +9,7 @@ CPP_SUFFIXES = {".h", ".cc"}
 # Files with text that people read or write. The rules ignore all others, such as images and
 # archives.
 TEXT_SUFFIXES = CPP_SUFFIXES | {
-    ".py", ".java", ".sh", ".cmake", ".txt", ".md", ".json", ".yaml", ".yml", ".proto", ".service", ""}
+    ".py", ".java", ".sh", ".cmake", ".txt", ".md", ".json", ".yaml", ".yml", ".proto", ".service", ".timer", ""}
 # Generated or downloaded files: folders that are skipped everywhere, and folders that are skipped
 # at the top of the tree.
 SKIPPED_ANYWHERE = {"__pycache__", "node_modules", ".git"}

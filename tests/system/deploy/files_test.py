@@ -1,4 +1,4 @@
-"""Checks the files in deploy/: the unit with systemd-analyze, the flags with keeld, and that each alert has a test.
+"""Checks the files in deploy/: the units with systemd-analyze, the flags with keeld, and that each alert has a test.
 tests/system/docs/pages_test.py runs those tests, with the commands of deploy/README.md."""
 
 import re
@@ -17,9 +17,10 @@ def run(*command):
     return ended.returncode, ended.stdout + ended.stderr
 
 
-def test_each_alert_has_a_test_with_a_good_series_and_a_summary():
-    rules = (DEPLOY / "alerts.yml").read_text().split("- alert: ")[1:]
-    tests = (DEPLOY / "alerts_test.yml").read_text().split("  - name: ")[1:]
+@pytest.mark.parametrize("file", ["alerts", "feed_alerts"])
+def test_each_alert_has_a_test_with_a_good_series_and_a_summary(file):
+    rules = (DEPLOY / f"{file}.yml").read_text().split("- alert: ")[1:]
+    tests = (DEPLOY / f"{file}_test.yml").read_text().split("  - name: ")[1:]
     tested = {text.split()[0]: text for text in tests}
     for rule in rules:
         name = rule.split()[0]
@@ -39,6 +40,19 @@ def test_systemd_accepts_the_unit(keeld, tmp_path):
     code, said = run(program_path("systemd-analyze"), "verify", "--man=no", str(copy))
     complaints = [line for line in said.splitlines() if "keeld.service" in line]
     assert code == 0 and not complaints, said
+
+
+def test_systemd_accepts_the_units_of_the_feed(tmp_path):
+    units = list(DEPLOY.glob("keel-*@.*"))
+    assert len(units) == 3
+    for unit in units:
+        (tmp_path / unit.name).write_text(unit.read_text().replace("/usr/bin/keelctl ", f"{program_path('keelctl')} "))
+    code, said = run(program_path("systemd-analyze"), "verify", "--man=no", *(tmp_path / unit.name.replace("@", "@shop") for unit in units))
+    assert code == 0 and "keel-" not in said, said
+
+
+def test_only_keelctl_needs_libpq(keeld):
+    assert ["libpq" in run("ldd", program)[1] for program in (keeld, program_path("keelctl"))] == [False, True]
 
 
 def test_keeld_accepts_the_example_flags(keeld):
@@ -95,8 +109,9 @@ def test_systemd_gives_up_only_after_wrong_flags(keeld):
     assert unit["RestartPreventExitStatus"] == str(run(keeld, "--no-such-flag")[0])
 
 
-def test_prometheus_accepts_the_example_configuration(tmp_path):
-    example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[1]
-    (tmp_path / "prometheus.yml").write_text(example)
-    code, said = run(program_path("promtool"), "check", "config", "--syntax-only", tmp_path / "prometheus.yml")
-    assert code == 0, said
+def test_prometheus_accepts_the_example_configurations(tmp_path):
+    of_members, of_feed = re.findall(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)
+    for example in (of_members, of_feed):
+        (tmp_path / "prometheus.yml").write_text(example)
+        code, said = run(program_path("promtool"), "check", "config", "--syntax-only", tmp_path / "prometheus.yml")
+        assert code == 0, said

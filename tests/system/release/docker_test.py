@@ -136,7 +136,7 @@ def read_addresses(host):
 def test_the_members_have_no_root_and_only_ports_on_loopback(host, members):
     assert host("docker compose exec keel1 id -u") == "65532"
     assert set(re.findall(r"([\d.]+:\d+)->", host("podman ps"))) == {f"127.0.0.1:{port}" for port in PORTS.values()}
-    assert int(host("podman image inspect --format={{.Size}} keel-keel1")) < 60_000_000
+    assert int(host("podman image inspect --format={{.Size}} keel-keel1")) < 65_000_000
 
 
 def test_a_client_on_the_host_finds_all_members_from_one(host, members):

@@ -11,7 +11,7 @@ import pytest
 from scripts.packaging.common import image_name
 from tests.system.release.tools import RELEASE, VERSION, run
 
-IMAGE_BYTES_MAX = 60_000_000
+IMAGE_BYTES_MAX = 65_000_000
 
 
 @pytest.fixture(scope="module", params=["amd64", "arm64"])

@@ -115,6 +115,8 @@ def test_the_installation_does_not_start_the_service(system):
     assert "BEGIN CERTIFICATE" in system.run("cat /etc/ssl/certs/ca-certificates.crt")
     assert r"\fB\-\-data\-dir\fR" in system.run("zcat /usr/share/man/man1/keeld.1.gz")
     assert '"uid": "keel"' in system.run("cat /usr/share/doc/keel-server/examples/dashboard.json")
+    assert "keelctl feed" in system.run("systemctl cat keel-feed@shop keel-retire@orders keel-retire@orders.timer")
+    assert "TABLES=" in system.run("cat /usr/share/doc/keel-client/examples/feed.env")
     assert "keelctl" in system.run("bash -c '. /usr/share/bash-completion/completions/keelctl; complete -p'")
 
 

@@ -21,7 +21,8 @@ storage:
   className: ""  # by default the default class of the cluster
 
 tls:
-  # With false, you provide the secrets RELEASE-member, RELEASE-peer, RELEASE-root and RELEASE-client.
+  # With false, you provide the secrets RELEASE-member, RELEASE-peer, RELEASE-root and RELEASE-client,
+  # and RELEASE-feed if the feed runs.
   create: true
   # Validity of the certificates. Each `helm upgrade` renews them; the CAs are valid for ten years.
   days: 1825
@@ -31,7 +32,7 @@ tls:
 networkPolicy:
   create: true
   clients: []  # may reach the client port, which needs a certificate; by default everyone
-  metrics: []  # may reach the metrics port, which needs none; by default only the kubelet
+  metrics: []  # may reach the metrics ports of the members and the feed, which need none; by default only the kubelet
 
 # The archive receives every write, so that any moment can be restored.
 # Except for keySecret, these are first values: change them later with `keelctl settings set`.
@@ -80,6 +81,26 @@ backup:
   keySecret: ""
   # A file in the claim, from which a new release with one replica takes its data.
   restore: ""
+
+# The feed keeps tables in PostgreSQL equal to Keel's. It runs only if you name tables.
+feed:
+  tables: []  # such as [orders, payment/invoices]
+  to: ""  # such as postgresql://feed@db.example/reports, without the password
+  schema: keel  # each cluster needs its own
+  # An existing secret whose entry `password` is that of the user in PostgreSQL.
+  passwordSecret: ""
+  # An existing secret whose entry `ca.crt` is the CA of PostgreSQL. With it, the feed insists on TLS, and checks the server's name.
+  caSecret: ""
+  # After a restore: the id that the feed's log names. It accepts only that cluster, so it can stay.
+  acceptCluster: ""
+  extraEnv: []  # more variables, such as libpq's [{name: PGSSLMODE, value: require}]
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
 
 # A member keeps to the memory limit of its container. Give it more for millions of keys or thousands of clients.
 resources:

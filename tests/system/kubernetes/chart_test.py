@@ -26,6 +26,8 @@ EVERY_OPTION = ("backup.claim=backups,backup.keySecret=key,storage.className=fas
                 "s3.endpoint=https://s3.example,s3.region=r,s3.addressingStyle=path,s3.credentialsSecret=s3,s3.caSecret=ca,"
                 "networkPolicy.clients[0].podSelector.matchLabels.a=b,networkPolicy.metrics[0].ipBlock.cidr=10.0.0.0/8,"
                 "serviceAccount.create=true,serviceAccount.annotations.a=b,extraEnv[0].name=A,extraEnv[0].value=b,"
+                "feed.tables={orders,users},feed.to=postgresql://feed@db/reports,feed.passwordSecret=pg,feed.caSecret=ca,"
+                "feed.acceptCluster=12e4,feed.podAnnotations.a=b,feed.extraEnv[0].name=A,feed.extraEnv[0].value=b,"
                 f"image.pullSecrets[0].name=registry,{AFFINITY}.topologyKey=zone,{AFFINITY}.labelSelector.matchLabels.a=b")
 CLAIM = {"metadata": {"name": "backups"},
          "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
@@ -71,6 +73,7 @@ def test_the_api_server_accepts_every_manifest(release):
         assert accepted.count("(server dry run)") == manifests.count("\nkind: "), accepted
         assert "networkpolicy.networking.k8s.io/keel" in accepted
         assert ("ports: [{port: 2381}]" in manifests) == (settings == EVERY_OPTION), "the metrics port is open only on request"
+        assert ("deployment.apps/keel-feed" in accepted) == (settings == EVERY_OPTION), "the feed runs only on request"
     release.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors",
                     f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
     fails_with("invalid replicas 0", release.helm, "template", CHART, "--set=replicas=0")

@@ -42,7 +42,7 @@ class Release:
         return self
 
     def __exit__(self, *_):
-        self.kubectl("delete", "statefulsets,cronjobs,jobs", "--all")
+        self.kubectl("delete", "statefulsets,deployments,cronjobs,jobs", "--all")
         self.node.call("DELETE", self.prefix)
         self.node.call("DELETE", "/api/v1/persistentvolumes")
         self.wait_no_pods()

@@ -17,6 +17,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/component: member
 {{- end }}
 
+{{- define "keel.feedLabels" -}}
+{{ include "keel.labels" . }}
+app.kubernetes.io/component: feed
+{{- end }}
+
 {{/* The settings that all pods share. They satisfy the Pod Security Standard "restricted". */}}
 {{- define "keel.pod" -}}
 automountServiceAccountToken: false
@@ -44,7 +49,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* Every pod has the scripts, and a keelctl that connects as the user root. */}}
+{{/* Every pod but the feed has the scripts, and a keelctl that connects as the user root. */}}
 {{- define "keel.env" -}}
 - {name: RELEASE, value: {{ quote .Release.Name }}}
 - {name: KEELCTL_CACERT, value: /etc/keel/root-tls/ca.crt}

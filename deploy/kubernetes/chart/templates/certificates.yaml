@@ -19,6 +19,9 @@
 {{- $_ = set $certificates "peer" (genSignedCert (print $name "-peer") nil (list (print "*." (include "keel.domain" .))) $days $peerCa) }}
 {{- $_ = set $certificates "root" (genSignedCert "root" nil nil $days $ca) }}
 {{- $_ = set $certificates "client" (genSignedCert "client" nil nil $days $ca) }}
+{{- if .Values.feed.tables }}
+{{- $_ = set $certificates "feed" (genSignedCert "feed" nil nil $days $ca) }}
+{{- end }}
 {{- range $suffix, $certificate := $certificates }}
 ---
 apiVersion: v1

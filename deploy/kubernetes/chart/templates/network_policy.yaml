@@ -25,4 +25,21 @@ spec:
     - ports: [{port: 2381}]
       from: {{ toJson . }}
     {{- end }}
+{{- if .Values.feed.tables }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}-feed
+  labels: {{- include "keel.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "keel.feedLabels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  {{- with .Values.networkPolicy.metrics }}
+  ingress:
+    - ports: [{port: 2390}]
+      from: {{ toJson . }}
+  {{- end }}
+{{- end }}
 {{- end }}

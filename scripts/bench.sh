@@ -26,6 +26,8 @@ These measure Keel alone:
                 the rates and the memory of backups and restores. It needs micromamba.
   --large       30 million keys of orders on a member with 2 GiB: everyday calls, a restart, a new
                 member, and a snapshot that is saved and restored. It needs root.
+  --feed        The feed's lag under the shop's load; the export, import and copy of a million rows;
+                and the disk while old orders are retired. It needs Go.
 HELP
 }
 
@@ -46,6 +48,10 @@ command_bench() {
     partitions)
       programs+=(steady-client slow-syncs)
       packages+=(chaos)
+      ;;
+    feed)
+      programs+=(keelctl)
+      packages+=(postgres)
       ;;
     backup | large) programs+=(keelctl data-load) ;;
     *) die_usage "bench: unknown benchmark '--${name}'" ;;

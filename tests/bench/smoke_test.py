@@ -124,6 +124,13 @@ def test_the_long_shop_has_all_its_figures_and_reuses_its_orders(root, steady_le
 
 
 @pytest.mark.slow
+def test_the_feed_has_all_its_figures(steady_leader):
+    output = bench("feed", f"--keelctl={program_path('keelctl')}", "--rows=500", "--rounds=1", "--seconds=1", "--disk-seconds=6", "--age=1")
+    for row in ("orders a second, with the feed", "lag, 99th percentile", "import of CSV", "the feed's repair", "rows retired"):
+        assert re.search(rf"^{row}.* [\d,.]+$", output, re.MULTILINE), row
+
+
+@pytest.mark.slow
 def test_the_slow_disk_delays_reads_ahead_and_lets_them_overlap(root, tmp_path):
     delay_s, block_bytes, offsets = 0.1, 4096, range(0, 10 << 20, 100 << 10)
     (tmp_path / "file").write_bytes(b"x" * offsets.stop)
@@ -135,6 +142,6 @@ def test_the_slow_disk_delays_reads_ahead_and_lets_them_overlap(root, tmp_path):
         assert delay_s <= time.monotonic() - began < delay_s * len(offsets)
 
 
-@pytest.mark.parametrize("name", ["data", "backup", "shop", "shop_long"])
+@pytest.mark.parametrize("name", ["data", "backup", "shop", "shop_long", "feed"])
 def test_the_long_benchmarks_describe_their_flags(name):
     assert "--only" in bench(name, "--help")

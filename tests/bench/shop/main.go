@@ -1,5 +1,5 @@
-// The loads of shop_bench.py and shop_long_bench.py. The program runs one load against Keel or
-// PostgreSQL, and prints its measurements as JSON.
+// The loads of shop_bench.py, shop_long_bench.py and feed_bench.py. The program runs one load against
+// Keel or PostgreSQL, and prints its measurements as JSON.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 
 var (
 	address  = flag.String("address", "", "postgres://..., or the URLs of Keel's members, separated by commas")
-	loadName = flag.String("load", "fill", "fill, hot, orders, status, page or queue; with -rows: fill, mix, get or page")
+	loadName = flag.String("load", "fill", "fill, hot, orders, dated, status, page or queue; with -rows: fill, mix, get or page")
 	callers  = flag.Int("callers", 1, "number of callers")
 	duration = flag.Duration("duration", 2*time.Second, "length of the load")
 	aged     = flag.Int("aged", 0, "number of old orders and finished tasks in Keel")
@@ -45,6 +45,8 @@ type Order struct {
 	Item   int    `json:"item"`
 	Status string `json:"status"`
 	Note   string `json:"note"`
+	// Only the load "dated" sets this, so that its orders can be retired.
+	CreatedMs int64 `json:"created,omitempty" db:"-"`
 }
 
 func newOrder(user, item int) Order { return Order{User: user, Item: item, Status: "new", Note: note} }
@@ -70,6 +72,11 @@ type Shop interface {
 var loads = map[string]func(Shop){
 	"hot":    func(shop Shop) { shop.Sell(newOrder(rand.IntN(userCount), 0)) },
 	"orders": func(shop Shop) { shop.Sell(newOrder(rand.IntN(userCount), rand.IntN(itemCount))) },
+	"dated": func(shop Shop) {
+		order := newOrder(rand.IntN(userCount), rand.IntN(itemCount))
+		order.CreatedMs = time.Now().UnixMilli()
+		shop.Sell(order)
+	},
 	"status": func(shop Shop) {
 		shop.SetStatus(1+rand.IntN(*aged+userCount*pageRows), fmt.Sprint("step", rand.IntN(100)))
 	},

@@ -24,6 +24,29 @@ TEST(Sessions, AnEqualCallOfACloneIsRefusedAndAcknowledgesNothing) {
   EXPECT_EQ(world.Get("n"), "2");
 }
 
+TEST(Sessions, APurgeEmptiesOlderRepliesAndARetryStillTakesEffectOnce) {
+  StoreWorld world;
+  world.Apply(SessionOpenOp{SessionId(7)});
+  world.Put("k", "secret");
+  const PutOp put{.key = "k", .value = "v", .prev_kv = true};
+  const Origin older{.session = SessionId(7), .sequence = 1, .nonce = 11};
+  const Origin newer{.session = SessionId(7), .sequence = 2, .nonce = 12};
+  const Revision written = world.Apply(put, older).revision;
+  const Revision revision = world.Apply(NewRevisionOp()).revision;
+  EXPECT_EQ(revision, written.Next());
+  const Outcome kept = world.Apply(put, newer);
+  EXPECT_EQ(world.Apply(PurgeOp{kept.revision.Next()}).error, KvError::kFutureRevision);
+  EXPECT_EQ(world.Apply(PurgeOp{revision}).error, KvError::kNone);
+  EXPECT_EQ(world.store().state().compacted, revision);
+  const size_t size_bytes = world.store().sessions().size_bytes();
+  world.Restart();
+  EXPECT_EQ(world.store().sessions().size_bytes(), size_bytes);
+  EXPECT_EQ(world.Apply(put, older),
+            (Outcome{.error = KvError::kSessionAnswerDropped, .revision = written}));
+  EXPECT_EQ(world.Apply(put, newer), kept);
+  EXPECT_EQ(world.store().state().revision, kept.revision);
+}
+
 TEST(Sessions, EveryLimitAdmitsTheOldestWriteAndNoOther) {
   const PutOp put{.key = "k", .value = std::string(1'000, 'v'), .prev_kv = true};
   for (const SessionLimits& limits :

@@ -46,6 +46,7 @@ nav:
       - Store users and orders: docs/guides/users_and_orders.md
       - Back up and restore: docs/guides/backup.md
       - Test with partitions: docs/guides/partitions.md
+      - Reports in SQL: docs/guides/reports.md
       - Common bugs: docs/guides/common_bugs.md
       - When one cluster is not enough: docs/guides/scaling.md
       - Config:
@@ -56,6 +57,7 @@ nav:
       - Applications:
           - Recipes: docs/guides/recipes.md
           - Change a table: docs/guides/change_a_table.md
+          - Erase a customer: docs/guides/erase.md
           - Service discovery: docs/guides/services.md
           - Spring Boot: docs/guides/spring_boot.md
       - Install and upgrade:
@@ -72,6 +74,7 @@ nav:
       - Performance: docs/reference/performance.md
       - The API: docs/reference/api.md
       - Tables and queues: docs/reference/tables.md
+      - The feed, and retirement: docs/reference/feed.md
       - Counters and TTLs: docs/reference/counters.md
       - How clients behave: docs/reference/clients.md
       - How values are stored: docs/reference/values.md
@@ -107,12 +110,14 @@ nav:
       - The C++ SDK: docs/design/sdk.md
       - Failover: docs/design/failover.md
       - Tables and queues: docs/design/tables.md
+      - Rows in PostgreSQL: docs/design/feed.md
       - Transactions: docs/design/transactions.md
       - Errors: docs/design/errors.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md
+      - The purge: docs/design/purge.md
       - Large and old stores: docs/design/growth.md
       - Formats:
           - The log: docs/design/wal_format.md

@@ -2,7 +2,8 @@
 
   lag    The shop's orders at full speed, with and without the feed. The lag is the time from Keel's reply to a write until a
          query in PostgreSQL sees it, so it does not rely on the feed's own metric. It includes up to 20 ms between two queries.
-  bulk   The import and export of orders of 300 bytes with two indexes, the feed's first copy of them, and a repair.
+  bulk   The import and export of orders of 300 bytes with two indexes, the feed's first copy of them, and a repair,
+         which compares all rows and finds two differences.
   disk   The size of a member's files while orders keep coming, with a history of a minute and a retirement of old orders.
 """
 
@@ -96,6 +97,7 @@ def probing(shop, lags_s):
         wait_for("the feed runs", read_seen, WAIT_S)
         with repeating(write, 0.05) as writes:
             yield
+        writes.append(write())  # PostgreSQL has every order once it has this write
         wait_for("PostgreSQL has the last write", lambda: read_seen()[-1][0] >= writes[-1][0], WAIT_S)
     seen = read_seen()
     lags_s += [max(seen[bisect.bisect_left(seen, (sent_us,))][1] - replied_s, 0) for sent_us, replied_s in writes]

@@ -479,6 +479,18 @@ std::vector<RevisionEvents> Model::EventsSince(Revision from, const KeyRange& ke
   return found;
 }
 
+std::optional<KeyValue> Model::Replaced(const Event& event) const {
+  if (event.previous.IsNone()) return std::nullopt;
+  for (const Event& earlier : events_.at(event.previous)) {
+    if (earlier.kv.key == event.kv.key) return earlier.kv;
+  }
+  return std::nullopt;
+}
+
+bool Model::IsKept(const KeyRange& keys) const {
+  return is_kept_ && keys.begin.starts_with("a") && !keys.IsOpen() && keys.end <= "b";
+}
+
 std::optional<KeyValue> Model::Before(const std::string& key, Revision revision) const {
   auto at = history_.upper_bound(revision.Prev());
   if (revision.Prev() < compacted_ || at == history_.begin()) return std::nullopt;

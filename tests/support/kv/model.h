@@ -34,6 +34,9 @@ class Model {
   // Returns the previous value that a watcher gets with an event, or nothing if that revision is
   // compacted.
   [[nodiscard]] std::optional<KeyValue> Before(const std::string& key, Revision revision) const;
+  // Returns the previous value of an event, even if it is compacted.
+  [[nodiscard]] std::optional<KeyValue> Replaced(const Event& event) const;
+  [[nodiscard]] bool IsKept(const KeyRange& keys) const;
 
  private:
   // A revision that is being built.

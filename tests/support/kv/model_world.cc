@@ -264,6 +264,8 @@ std::string ModelWorld::CheckWatches() {
 std::string ModelWorld::CheckWatch(Watched* watched) {
   const WatchRequest& request = watched->request;
   const Revision from = watched->next;
+  // The model does not know how far the kept history reaches. kept_watch_test.cc checks that.
+  const bool is_kept = model_.IsKept(request.keys);
   std::vector<WatchedRevision> given;
   while (true) {
     const size_t bytes_max = crashes_.Below(200);
@@ -274,9 +276,10 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
     if (!pulled.ok()) return pulled.status().ToString();
     if (pulled->compacted.has_value()) {
       // The hub may report a compaction only after it has delivered all events that it still had.
-      if (*pulled->compacted != model_.compacted())
+      if (is_kept ? *pulled->compacted > model_.compacted()
+                  : *pulled->compacted != model_.compacted())
         return "the watcher got a different compacted revision";
-      const bool right = from < model_.compacted() && given.empty();
+      const bool right = from < *pulled->compacted && given.empty();
       watched->next = hub_->PositionOf(watched->id).revision.Next();
       return right ? std::string() : "the watcher was told of a compaction too early";
     }
@@ -301,8 +304,10 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
     }
     for (size_t i = 0; i < wanted.size(); ++i) {
       if (CopyOf(got.revision.events[got.picked[i]]) != wanted[i]) return "the event differs";
-      const auto before = model_.Before(wanted[i].kv.key, expected.revision);
       if (!request.previous) continue;
+      const auto before = is_kept && got.previous[i] != nullptr
+                              ? model_.Replaced(wanted[i])
+                              : model_.Before(wanted[i].kv.key, expected.revision);
       const bool is_same =
           got.previous[i] == nullptr ? !before : CopyOf(*got.previous[i]) == before;
       if (!is_same) return "the previous value differs";

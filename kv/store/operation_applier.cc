@@ -331,6 +331,7 @@ Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cos
 // ---- changes ----
 
 Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
+  KEEL_RETURN_IF_ERROR(rows_.PlanCounters());
   const bool has_dropped_puts = plan_.KeepNetChanges() && !plan_.has_steps();
   KEEL_RETURN_IF_ERROR(rows_.PlanEntries());
   if (plan_.IsOverBudget()) return Outcome{.error = KvError::kOverBudget};

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "kv/command/counter.h"
+#include "kv/table/row_counter.h"
 
 namespace keel::kv {
 
@@ -71,17 +72,59 @@ Result<uint64_t> RowApplier::FindHighestNumber(const Table& table, uint64_t last
   return last;
 }
 
+void RowApplier::NoteWrittenNumbers() {
+  while (noted_changes_ < plan_.changes().size()) {
+    const auto* const put = std::get_if<const PutOp*>(&plan_.changes()[noted_changes_++]);
+    const Table* const table = put == nullptr ? nullptr : parts_.tables->FindOf((*put)->key);
+    // An update, a claim and the like change a row that the counter has already passed.
+    if (table == nullptr || old_values_.contains((*put)->key)) continue;
+    const uint64_t number = NumberOfId(table->IdIn((*put)->key));
+    if (number == 0 || number > kFollowedNumberMax) continue;
+    uint64_t& highest = written_numbers_[table->name];
+    highest = std::max(highest, number);
+  }
+}
+
+// This work is small and bounded for each table, so it is free unless a counter is no number.
+Status RowApplier::PlanCounters() {
+  if (parts_.tables->empty()) return {};
+  NoteWrittenNumbers();
+  const TxnKeys& keys = plan_.keys();
+  for (const auto& [name, written] : written_numbers_) {
+    const std::string key = CounterKey(name);
+    if (plan_.HasFailed() || keys.IsDeleted(key)) continue;
+    const Table& table = *parts_.tables->Find(name);
+    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> counter, keys.Get(key, keys.revision()));
+    uint64_t highest = 0;
+    if (!counter.has_value()) {
+      KEEL_ASSIGN_OR_RETURN(highest, FindLastNumber(keys, table, written, kFollowedNumberMax));
+    } else if (counter->value.size() > kCounterBytesMax) {
+      plan_.Charge(counter->value.size());
+    }
+    if (std::optional<PutOp> put = RaiseCounter(table, counter, std::max(written, highest)))
+      plan_.Replace(*std::move(put));
+  }
+  return {};
+}
+
 Result<uint64_t> RowApplier::TakeNumber(const Table& table) {
   const std::string key = CounterKey(table.name);
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> stored, Read(key));
   const KeyValue counter = stored.value_or(KeyValue{.key = key, .value = "0"});
   const int64_t last = ParseCounter(counter.value).value_or(-1);
   if (last < 0) Refuse(RowRefusal{KvError::kNotANumber, "or it is negative"}, key);
-  uint64_t number = static_cast<uint64_t>(std::max<int64_t>(last, 0)) + 1;
-  // Rows may have been imported without their counter.
+  NoteWrittenNumbers();
+  uint64_t number =
+      std::max(static_cast<uint64_t>(std::max<int64_t>(last, 0)), written_numbers_[table.name]) + 1;
+  // Somebody may have deleted or lowered the counter.
+  if (!stored.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t highest,
+                          FindLastNumber(plan_.keys(), table, number - 1, kFollowedNumberMax));
+    number = std::max(number, highest + 1);
+  }
   KEEL_ASSIGN_OR_RETURN(const auto taken, plan_.keys().Get(RowKey(table.name, IdOfNumber(number)),
                                                            plan_.keys().revision(), false));
-  if (taken.has_value() || !stored.has_value()) {
+  if (taken.has_value()) {
     KEEL_ASSIGN_OR_RETURN(const uint64_t highest, FindHighestNumber(table, number - 1));
     number = highest + 1;
   }

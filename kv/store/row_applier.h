@@ -44,7 +44,9 @@ class RowApplier {
   // Returns the size of the rows in these results.
   [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
 
-  // Follows all operations. It refuses rows that do not fit, and duplicates.
+  // Follows all operations. It raises the counters to the numbers of the rows that are put.
+  Status PlanCounters();
+  // Follows PlanCounters. It refuses rows that do not fit, and duplicates.
   Status PlanEntries();
   // Requires that the plan has not failed.
   Status WriteEntries();
@@ -64,6 +66,7 @@ class RowApplier {
   [[nodiscard]] Result<std::optional<KeyValue>> Read(const std::string& key);
   void Rewrite(const KeyValue& row, std::string value);
 
+  void NoteWrittenNumbers();
   [[nodiscard]] Result<uint64_t> TakeNumber(const Table& table);
   [[nodiscard]] Result<uint64_t> FindHighestNumber(const Table& table, uint64_t last);
   [[nodiscard]] std::string MakeValue(const InsertOp& op, const std::string& key);
@@ -79,6 +82,9 @@ class RowApplier {
   const Parts parts_;
   WritePlan& plan_;
   OwnInserts inserts_;
+  // The highest number that the first `noted_changes_` changes put into each table, by its name.
+  std::map<std::string, uint64_t> written_numbers_;
+  size_t noted_changes_ = 0;
   // Queries need entries for the rows of the first `provisional_changes_` changes.
   std::map<std::string_view, std::vector<std::string>> provisional_;
   size_t provisional_changes_ = 0;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "kv/table/row_counter.h"
 
 namespace keel::kv {
 
@@ -78,6 +79,13 @@ Result<Outcome> TableApplier::Create(const TableOp& op) {
   }
   if (old != nullptr && *old == table) return Outcome();
   if (parts_.no_space) return Outcome{.error = KvError::kNoSpace};
+  if (old == nullptr) {  // its rows may be older than the table
+    KEEL_ASSIGN_OR_RETURN(const uint64_t highest,
+                          FindLastNumber(keys_, table, 0, kFollowedNumberMax));
+    KEEL_ASSIGN_OR_RETURN(const auto counter, keys_.Get(CounterKey(op.name), keys_.revision()));
+    if (const std::optional<PutOp> put = RaiseCounter(table, counter, highest))
+      KEEL_RETURN_IF_ERROR(parts_.pending->Put(*put));
+  }
   KEEL_RETURN_IF_ERROR(Build(std::move(table)));
   return Outcome();
 }

@@ -31,8 +31,14 @@ bool WritePlan::KeepNetChanges() {
 }
 
 void WritePlan::PutComputed(PutOp op) {
+  if (computed_.contains(op.key) && !keys_.IsDeleted(op.key)) return Replace(std::move(op));
   const PutOp* const kept = Keep(std::move(op));
-  if (computed_.insert(kept->key).second || keys_.IsDeleted(kept->key)) return Put(kept);
+  computed_.insert(kept->key);
+  Put(kept);
+}
+
+void WritePlan::Replace(PutOp op) {
+  const PutOp* const kept = Keep(std::move(op));
   keys_.PlanPut(kept);
   changes_.emplace_back(kept);
 }

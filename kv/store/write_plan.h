@@ -46,6 +46,8 @@ class WritePlan {
   [[nodiscard]] bool KeepNetChanges();
   // Plans a put whose value the server has computed. A second one replaces the first.
   void PutComputed(PutOp op);
+  // Plans a put that replaces any earlier put of its key.
+  void Replace(PutOp op);
   // Keeps an operation for as long as the plan lives.
   [[nodiscard]] PutOp* Keep(PutOp op) { return &kept_.emplace_back(std::move(op)); }
 

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "kv/command/counter.h"
+#include "kv/table/row_counter.h"
 #include "kv/table/table.h"
 
 namespace keel::kv {
@@ -11,21 +12,6 @@ namespace keel::kv {
 namespace {
 
 constexpr uint64_t kRowNumberMax = INT64_MAX;
-// Ids that are no numbers can sort between those that are.
-constexpr int kRowsPassedMax = 256;
-
-// Returns the highest number of a row above `after` and up to `through`, or 0.
-Result<uint64_t> FindLastNumber(const KeySource& keys, const Table& table, uint64_t after,
-                                uint64_t through) {
-  const KeyRange range{RowKey(table.name, IdOfNumber(after + 1)),
-                       RowKey(table.name, IdOfNumber(through + 1))};
-  const auto rows = keys.Walk(range, keys.revision(), Direction::kBackward, false);
-  for (int passed = 0; passed < kRowsPassedMax && rows->Next(); ++passed) {
-    if (const uint64_t number = NumberOfId(table.IdIn(rows->key()))) return number;
-  }
-  KEEL_RETURN_IF_ERROR(rows->status());
-  return uint64_t{0};
-}
 
 // A full counter refuses inserts, which is better than a number that repeats.
 uint64_t AddUpToMax(uint64_t number, uint64_t count) {
@@ -52,8 +38,8 @@ Result<std::vector<PutOp>> PlanSkippedIds(const KeySource& keys, uint64_t count)
     KEEL_ASSIGN_OR_RETURN(const uint64_t in_the_way,
                           FindLastNumber(keys, table, last, AddUpToMax(last, count)));
     if (in_the_way != 0 || !stored.has_value()) {
-      KEEL_ASSIGN_OR_RETURN(const uint64_t highest,
-                            FindLastNumber(keys, table, last, kRowNumberMax));
+      const uint64_t through = in_the_way != 0 ? kRowNumberMax : kFollowedNumberMax;
+      KEEL_ASSIGN_OR_RETURN(const uint64_t highest, FindLastNumber(keys, table, last, through));
       last = std::max({last, in_the_way, highest});
     }
     puts.push_back({.key = key,

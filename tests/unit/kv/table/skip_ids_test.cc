@@ -28,16 +28,19 @@ class SkipIdsTest : public testing::Test {
 TEST_F(SkipIdsTest, ACounterThatDoesNotExistYetBeginsAfterTheHighestRow) {
   EXPECT_EQ(Skip(100), "100");
   PutRow(5'000);
+  PutRow(INT64_MAX);
+  world_.Apply(DeleteRangeOp{{CounterKey("t")}});
   world_.Put("t/05-is-no-number-at-all", "{}");
   EXPECT_EQ(Skip(100), "5100");
   EXPECT_EQ(Skip(0), "none");
 }
 
 TEST_F(SkipIdsTest, RowsAboveTheCounterCountOnlyIfALostInsertMayHaveRunIntoOne) {
-  world_.Put(CounterKey("t"), "7");
   PutRow(5'000);
+  world_.Put(CounterKey("t"), "7");
   EXPECT_EQ(Skip(100), "107");
   PutRow(107);
+  world_.Put(CounterKey("t"), "7");
   EXPECT_EQ(Skip(100), "5100");
 }
 

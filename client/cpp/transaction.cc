@@ -120,7 +120,11 @@ struct Transaction::State {
       return Fail(status.WithContext("the transaction reads or writes too much: split it"));
     }
     if (!status.ok()) return Fail(status);
-    if (is_preview) return workspace.OnPreview(*reply);
+    if (is_preview) {
+      // Each page of a long query gets the whole timeout, but conflicts must not go on for ever.
+      if (workspace.OnPreview(*reply) && conflicts == 0) began = std::chrono::steady_clock::now();
+      return;
+    }
     if (!reply->succeeded) {
       return NoteConflict("another client has changed keys that the transaction has read");
     }

@@ -34,11 +34,27 @@ type Page[T any] struct {
 	Cursor string
 }
 
-// Query returns a page of rows with one call. In a [Tx], it is a conflict if another client changes
-// one of these rows, or adds one to the page. A row that is no T has its error in [Row.Value].
-func (t Table[T]) Query(ctx context.Context, from Reader, query Query) (Page[T], error) {
-	reply, err := t.query(ctx, from, query, false)
-	return Page[T]{Rows: t.rowsOf(reply, insertsOf(from)), Cursor: string(reply.nested(fieldQueryResponseCursor))}, err
+// With this limit, the server ends a page before it gets too large for one reply.
+const limitOfServer = -1
+
+// Query returns a page of rows, or without a limit all rows, at one revision. In a [Tx], it is a conflict
+// if another client changes one of these rows, or adds one to the page. A row that is no T has its
+// error in [Row.Value].
+func (t Table[T]) Query(ctx context.Context, from Reader, query Query) (page Page[T], _ error) {
+	if query.Limit <= 0 {
+		query.Limit = limitOfServer
+	}
+	for from = from.atOneRevision(); ; query.Cursor = page.Cursor {
+		reply, err := t.query(ctx, from, query, false)
+		if err != nil {
+			return Page[T]{}, err
+		}
+		page.Rows = append(page.Rows, t.rowsOf(reply, insertsOf(from))...)
+		page.Cursor = string(reply.nested(fieldQueryResponseCursor))
+		if page.Cursor == "" || query.Limit != limitOfServer {
+			return page, nil
+		}
+	}
 }
 
 // Count returns the number of rows that a query finds, without reading them. In a [Tx], only a change

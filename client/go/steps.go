@@ -147,6 +147,20 @@ func (c *Client) query(ctx context.Context, queries ...query) ([]fields, error) 
 	return c.sendQueries(ctx, modeBranches, nil, queries, new(int64))
 }
 
+// A pinnedClient sends all its queries at the revision of the first one.
+type pinnedClient struct {
+	*Client
+	revision int64
+}
+
+func (c *pinnedClient) query(ctx context.Context, queries ...query) ([]fields, error) {
+	return c.sendQueries(ctx, modeBranches, nil, queries, &c.revision)
+}
+
+func (c *Client) atOneRevision() Reader { return &pinnedClient{Client: c} }
+
+func (tx *Tx) atOneRevision() Reader { return tx }
+
 // sendQueries reads on top of some writes, in as few calls as the mode allows. If the revision is 0,
 // it reads the newest one, and stores it there.
 func (c *Client) sendQueries(ctx context.Context, mode int64, writes []Op, queries []query, revision *int64) (replies []fields, _ error) {

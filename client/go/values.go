@@ -29,6 +29,8 @@ type Reader interface {
 	query(ctx context.Context, queries ...query) ([]fields, error)
 	// transaction returns nil for a client. It is a method, because a type may embed a *Tx.
 	transaction() *Tx
+	// atOneRevision returns a Reader whose queries all see the revision of the first one.
+	atOneRevision() Reader
 }
 
 func (c *Client) transaction() *Tx { return nil }

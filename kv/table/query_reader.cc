@@ -14,6 +14,9 @@ namespace keel::kv {
 
 namespace {
 
+// A row counts this much in a page besides its bytes, which is about what a preview pays for it.
+constexpr size_t kPageRowBytes = 600;
+
 bool FitsQuery(const TableIndex& index, const JsonFields& equal, const std::string& order_by) {
   const std::span<const std::string> fields = index.shape.fields;
   const size_t count = equal.all().size();
@@ -196,6 +199,14 @@ bool QueryReader::NeedsValue(std::string_view key) const {
   return !query_.count_only && (!query_.is_check || !fields_.empty() || IsOwn(key));
 }
 
+bool QueryReader::IsPageFull() const {
+  if (query_.limit != kLimitBySize) return count_ >= query_.limit && query_.limit != 0;
+  if (query_.count_only) return false;
+  // A check reads no values, so it finds the end of the page by the digest.
+  if (query_.is_check) return count_ > 0 && FinalDigest(Hex(last_key_)) == query_.digest;
+  return page_bytes_ >= kQueryPageBytes;
+}
+
 Result<size_t> QueryReader::TakeCurrent() {
   const std::string key = index_ == nullptr ? std::string(cursor_->key())
                                             : RowKey(table_.name, index_->RowIdIn(cursor_->key()));
@@ -203,7 +214,7 @@ Result<size_t> QueryReader::TakeCurrent() {
   const bool is_own = IsOwn(key);
   if (is_own && (index_ == nullptr ? key.starts_with(kTablesPrefix) : !IsOwn(cursor_->key())))
     return key.size();
-  const bool is_full = count_ >= query_.limit && query_.limit != 0;
+  const bool is_full = IsPageFull();
   std::optional<KeyValue> row = KeyValue();
   if (index_ == nullptr) {
     KEEL_ASSIGN_OR_RETURN(row, cursor_->ToKeyValue(!is_full && NeedsValue(key)));
@@ -216,7 +227,7 @@ Result<size_t> QueryReader::TakeCurrent() {
   if (!row.has_value()) return key.size();  // a step has deleted it, or etcd has held the index
   if (is_full && !query_.count_only) result_.cursor = Hex(last_key_);
   if (is_full) return End();
-  if (++count_ == query_.limit) last_key_ = cursor_->key();
+  if (++count_ == query_.limit || query_.limit == kLimitBySize) last_key_ = cursor_->key();
   if (query_.count_only) return is_own ? key.size() : 0;
   return AddRow(*std::move(row));
 }
@@ -243,6 +254,7 @@ size_t QueryReader::AddRow(KeyValue row) {
   const bool is_own = IsOwn(row.key);
   const size_t cost_bytes =
       row.key.size() + row.value.size() * (is_own || !fields_.empty() ? kParseCostBytes : 1);
+  page_bytes_ += kPageRowBytes + cost_bytes;
   if (!fields_.empty()) {
     const Result<JsonFields> all = JsonFields::Parse(row.value);
     if (!all.ok()) {
@@ -272,10 +284,15 @@ size_t QueryReader::AddRow(KeyValue row) {
 }
 
 // The last digest goes in as bytes. As a seed, it could cancel a difference in short input.
-void QueryReader::AddToDigest(std::string_view bytes) {
+uint64_t QueryReader::DigestWith(std::string_view bytes) const {
   std::string input;
   AppendFixed64(&input, result_.digest);
-  result_.digest = Checksum(input.append(bytes));
+  return Checksum(input.append(bytes));
+}
+
+// The next page is checked from the cursor on, so this page must still end there.
+uint64_t QueryReader::FinalDigest(const std::string& cursor) const {
+  return DigestWith(std::to_string(count_) + " " + cursor);
 }
 
 size_t QueryReader::End() {
@@ -283,8 +300,7 @@ size_t QueryReader::End() {
   if (query_.limit != 0) count_ = std::min(count_, query_.limit);
   if (query_.count_only) result_.count = count_;
   if (query_.is_check) result_.pending_fields.clear();
-  // The next page is checked from the cursor on, so this page must still end there.
-  AddToDigest(std::to_string(count_) + " " + result_.cursor);
+  result_.digest = FinalDigest(result_.cursor);
   return 0;
 }
 

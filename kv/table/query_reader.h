@@ -32,6 +32,11 @@ struct OwnWrites {
 // So many reads of the disk are started together.
 inline constexpr size_t kRowsAheadMax = 64;
 
+// With this limit, the reader ends the page when its rows have cost kQueryPageBytes.
+inline constexpr uint64_t kLimitBySize = UINT64_MAX;
+// This is far below the smallest limit of a reply, even with one more row of the largest size.
+inline constexpr size_t kQueryPageBytes = size_t{4} << 20;
+
 class QueryReader {
  public:
   // With the effort kSearch, a row that is not cached takes one more step, which starts the reads
@@ -60,10 +65,13 @@ class QueryReader {
   [[nodiscard]] Result<CountedKeys> Count(const KeyRange& keys) const;
   [[nodiscard]] bool IsOwn(std::string_view key) const { return own_.changes && own_.changes(key); }
   [[nodiscard]] bool NeedsValue(std::string_view key) const;
+  [[nodiscard]] bool IsPageFull() const;
   [[nodiscard]] Result<size_t> TakeCurrent();
   [[nodiscard]] size_t StartReads();
   [[nodiscard]] size_t AddRow(KeyValue row);
-  void AddToDigest(std::string_view bytes);
+  [[nodiscard]] uint64_t DigestWith(std::string_view bytes) const;
+  [[nodiscard]] uint64_t FinalDigest(const std::string& cursor) const;
+  void AddToDigest(std::string_view bytes) { result_.digest = DigestWith(bytes); }
   size_t End();
 
   const KeySource& source_;
@@ -80,6 +88,7 @@ class QueryReader {
   uint64_t started_count_ = 0;  // the reads of the rows up to this count have been started
   bool awaits_disk_ = false;
   uint64_t count_ = 0;
+  size_t page_bytes_ = 0;  // the cost of the rows so far
   std::string last_key_;
   QueryResult result_;
   size_t result_bytes_ = 0;

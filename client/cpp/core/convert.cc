@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/text.h"
 #include "client/cpp/core/outcome.h"
+#include "client/cpp/core/workspace.h"
 
 namespace keel {
 
@@ -138,7 +139,8 @@ void EncodeQuery(std::string_view prefix, const QueryRequest& query, api::QueryR
   to->set_at_most(query.at_most);
   to->set_below(query.below);
   to->set_reverse(query.descending);
-  to->set_limit(Signed(std::min<uint64_t>(query.limit, INT64_MAX)));
+  to->set_limit(query.limit == kLimitOfServer ? -1
+                                              : Signed(std::min<uint64_t>(query.limit, INT64_MAX)));
   to->set_cursor(query.cursor);
   to->set_revision(Signed(query.revision.value()));
   EncodeReferences(query.references, to);

@@ -58,6 +58,16 @@ bool UsesReference(const QueryRequest& query) {
          (query.range.has_value() && query.range->begin.find(kPendingIdMark) != std::string::npos);
 }
 
+// A query of a table without a limit is read in pages, so that no reply is too large.
+QueryRequest FirstPageOf(QueryRequest query) {
+  if (!query.table.empty() && query.limit == 0 && !query.count_only) query.limit = kLimitOfServer;
+  return query;
+}
+
+bool HasNextPage(const QueryRequest& page, const QueryResult& result) {
+  return page.limit == kLimitOfServer && !result.cursor.empty();
+}
+
 }  // namespace
 
 Status internal::NameKeyIn(const Status& error, std::string_view key) {
@@ -104,16 +114,25 @@ bool Workspace::AnswerFromWrite(const QueryRequest& query, const Write& write) {
   return true;
 }
 
+std::optional<QueryRequest> Workspace::FindMissingPage(QueryRequest query, size_t writes) const {
+  for (QueryRequest page = FirstPageOf(std::move(query));;) {
+    const auto answer = answers_.find(page);
+    if (answer == answers_.end() || answer->second.writes < writes) return page;
+    if (!HasNextPage(page, answer->second.result)) return std::nullopt;
+    page.cursor = answer->second.result.cursor;
+  }
+}
+
 std::optional<Txn> Workspace::PlanPreview(const std::vector<QueryRequest>& queries) {
   std::set<QueryRequest> wanted;
   size_t writes = 0;
   for (const QueryRequest& query : queries) {
     const size_t seen = CountWritesSeenBy(query);
-    const auto answer = answers_.find(query);
-    if (answer != answers_.end() && answer->second.writes >= seen) continue;
+    std::optional<QueryRequest> page = FindMissingPage(query, seen);
+    if (!page.has_value()) continue;
     if (seen > 0 && AnswerFromWrite(query, writes_[seen - 1])) continue;
     if (seen > 0) writes = writes_.size();
-    wanted.insert(query);
+    wanted.insert(*std::move(page));
     if (writes + wanted.size() >= kStepsMax) break;
   }
   if (wanted.empty()) return std::nullopt;
@@ -131,19 +150,37 @@ std::optional<Txn> Workspace::PlanPreview(const std::vector<QueryRequest>& queri
   return txn;
 }
 
-void Workspace::OnPreview(const TxnResult& result) {
+bool Workspace::OnPreview(const TxnResult& result) {
   if (revision_.IsNone()) revision_ = result.header.revision;
-  for (const Question& question : questions_)
-    answers_[question.query] = {.result = result.Query(question.step), .writes = writes_.size()};
+  bool has_next_page = false;
+  for (const Question& question : questions_) {
+    Answer& answer = answers_[question.query];
+    answer = {.result = result.Query(question.step), .writes = writes_.size()};
+    has_next_page |= HasNextPage(question.query, answer.result);
+  }
+  return has_next_page;
+}
+
+const QueryResult& Workspace::Use(QueryRequest page) {
+  Answer& answer = answers_.at(page);
+  page.digest = answer.result.digest;
+  if (std::exchange(answer.needs_check, false)) steps_.emplace_back(std::move(page));
+  return answer.result;
 }
 
 internal::ReadResult Workspace::Read(const std::vector<QueryRequest>& queries) {
   internal::ReadResult read{.inserts = inserts_};
-  for (QueryRequest query : queries) {
-    Answer& answer = answers_.at(query);
-    read.answers.push_back(answer.result);
-    query.digest = answer.result.digest;
-    if (std::exchange(answer.needs_check, false)) steps_.emplace_back(std::move(query));
+  for (const QueryRequest& query : queries) {
+    QueryRequest page = FirstPageOf(query);
+    QueryResult& all = read.answers.emplace_back(Use(page));
+    while (HasNextPage(page, all)) {
+      page.cursor = all.cursor;
+      const QueryResult& next = Use(page);
+      for (const auto& [row, fields] : next.pending_fields)
+        all.pending_fields[all.rows.size() + row] = fields;
+      all.rows.insert(all.rows.end(), next.rows.begin(), next.rows.end());
+      all.cursor = next.cursor;
+    }
   }
   return read;
 }

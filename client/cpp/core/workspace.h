@@ -14,6 +14,9 @@
 
 namespace keel {
 
+// This limit of a query lets the server end the page. It is sent as -1.
+inline constexpr uint64_t kLimitOfServer = uint64_t{1} << 63;
+
 class Workspace {
  public:
   // `number` gets the result of the write at the commit.
@@ -25,7 +28,8 @@ class Workspace {
 
   // Returns the next call that the queries need. Once there is none, Read() has their answers.
   [[nodiscard]] std::optional<Txn> PlanPreview(const std::vector<QueryRequest>& queries);
-  void OnPreview(const TxnResult& result);
+  // Returns whether the server has ended a page, so that the query needs a further call.
+  bool OnPreview(const TxnResult& result);
   [[nodiscard]] internal::ReadResult Read(const std::vector<QueryRequest>& queries);
 
   [[nodiscard]] Result<Txn> PlanCommit() const;
@@ -52,6 +56,11 @@ class Workspace {
 
   // Returns the number of writes up to the last one that can change the result of the query.
   [[nodiscard]] size_t CountWritesSeenBy(const QueryRequest& query) const;
+  // Returns the first page of the query that has no answer after `writes` writes, if there is one.
+  [[nodiscard]] std::optional<QueryRequest> FindMissingPage(QueryRequest query,
+                                                            size_t writes) const;
+  // Returns the answer, and lets the commit check it.
+  [[nodiscard]] const QueryResult& Use(QueryRequest page);
   // Returns false unless the write is a put or a delete of the key that the query reads.
   bool AnswerFromWrite(const QueryRequest& query, const Write& write);
 

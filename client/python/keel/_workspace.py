@@ -24,6 +24,7 @@ T = TypeVar("T")
 # These are the modes of TxnRequest in api/keel/kv.proto, and its limit.
 _STEPS, _PREVIEW = 1, 2
 _STEPS_MAX = 2000
+_LIMIT_OF_SERVER = -1  # the server ends the page of a query before it gets too large
 _COUNTERS = prefix("__keel/counters/")
 
 
@@ -179,12 +180,16 @@ class Workspace:
     async def query(
         self, rows: Table[T] | Query[T], reverse: bool, limit: int | None, cursor: str | None
     ) -> Page[T]:
-        limit = 0 if limit is None else check_integer(limit, "limit", 1)
-        table, step = make_query(rows, reverse=reverse, limit=limit, cursor=cursor)
-        (result,) = await self.read([step])
-        page = Page(table._read_rows(result, self.references))
-        page.cursor = result.cursor or None
-        return page
+        limit = _LIMIT_OF_SERVER if limit is None else check_integer(limit, "limit", 1)
+        page: Page[T] = Page()
+        while True:
+            table, step = make_query(rows, reverse=reverse, limit=limit, cursor=cursor)
+            (result,) = await self.read([step])
+            page.extend(table._read_rows(result, self.references))
+            cursor = page.cursor = result.cursor or None
+            if cursor is None or limit != _LIMIT_OF_SERVER:
+                return page
+            self._deadline = None  # Each page of a long query gets the whole timeout.
 
     async def count(self, rows: Table[Any] | Query[Any]) -> int:
         return (await self.read([make_query(rows, count_only=True, fields=())[1]]))[0].count

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/table/query_reader.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -77,7 +78,7 @@ kv::UpdateOp ToUpdate(api::UpdateRequest* from) {
   return to;
 }
 
-// A query with a negative limit returns all rows, and one with a negative revision the newest ones.
+// Other negative limits than -1 count as 0, and so do negative revisions.
 kv::QueryOp ToQuery(const api::QueryRequest& from) {
   kv::QueryOp to{.table = from.table(),
                  .equal = from.equal(),
@@ -98,6 +99,7 @@ kv::QueryOp ToQuery(const api::QueryRequest& from) {
                  .is_check = from.has_digest(),
                  .digest = from.digest(),
                  .is_row = from.is_row()};
+  if (from.limit() == -1 && !to.table.empty()) to.limit = kv::kLimitBySize;
   std::erase_if(to.bounds, [](const kv::QueryBound& bound) { return bound.value.empty(); });
   return to;
 }

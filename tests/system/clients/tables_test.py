@@ -1,6 +1,8 @@
 """Tables and queues that services in all languages share, while replies get lost and members die."""
 
+import base64
 import contextlib
+import itertools
 import json
 
 import pytest
@@ -111,6 +113,30 @@ def test_a_query_in_transact_is_serializable(cluster, drivers):
     rows = read_rows(cluster.members[0], "orders")
     assert sorted(row["user"] for row in rows.values()) == sorted(users * most)
     assert numbers == list(rows)
+
+
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, f"--max-txn-read-bytes={8 << 20}"])
+def test_a_query_without_a_limit_returns_all_rows_of_one_revision(cluster, drivers):
+    """The rows are too large for one reply. Meanwhile each transaction replaces the first order by a new last one."""
+    member, count = cluster.leader(), 500
+    gateway = create_shop(member)
+    insert = {"request_insert": {"table": "orders", "value": json.dumps({"user": "ann", "item": "x" * 20_000})}}
+    for _ in range(count // 50):
+        gateway.post("keel/txn", success=[insert] * 50)
+    first = itertools.count(1)
+    for driver in drivers:
+        with driver.connect(member.endpoint) as client:
+            reply = client.send("query", table="orders", user="ann")
+            while not reply.done():
+                key = base64.b64encode(b"orders/%020d" % next(first)).decode()
+                gateway.post("keel/txn", success=[{"request_delete_range": {"key": key}}, insert])
+            numbers = await_reply(reply)["numbers"]
+            assert numbers == list(range(numbers[0], numbers[0] + count)), driver.name
+    for more, driver in enumerate(drivers):
+        with driver.connect(member.endpoint) as client:
+            order = {"user": "ann", "item": driver.name, **SHOP}
+            assert await_reply(client.send("order", most=count + more, **order))["number"] is None, "Transact sees all rows"
+            assert await_reply(client.send("order", most=count + more + 1, **order))["number"], "its commit checks all pages"
 
 
 @pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])

@@ -254,6 +254,13 @@ std::optional<Json> RunOnTable(const Kv& kv, const std::string& op, const Json& 
   if (op == "insert") {
     return Json{{"number", Unwrap(Table<Order>(table).Insert(kv, request.get<Order>()))}};
   }
+  if (op == "query") {
+    const auto query = Where(&Order::user, request.at("user").get<std::string>());
+    const RowPage<Order> page = Unwrap(Table<Order>(table).Query(kv, query));
+    Json numbers = Json::array();
+    for (const TableRow<Order>& row : page.rows) numbers.push_back(row.number());
+    return Json{{"numbers", numbers}};
+  }
   if (op == "finish_twice") {
     const Queue<Shipment> queue(request.at("queue").get<std::string>());
     const ClaimedTask<Shipment> task = Unwrap(queue.Claim(kv)).value();

@@ -39,6 +39,11 @@ async def op_insert(client, request):
     return {"number": await wait(client.insert(keel.Table(request["table"], Order), order))}
 
 
+async def op_query(client, request):
+    page = await wait(client.query(keel.Table(request["table"], Order).where(user=request["user"])))
+    return {"numbers": [row.id for row in page]}
+
+
 async def op_order(client, request):
     orders = keel.Table(request["table"], Order)
 

@@ -55,7 +55,7 @@ var clientOps = map[string]func(*keel.Client, *request) (object, error){
 	"watch": watch, "lease": grant, "lock": lock, "campaign": campaign, "leader": leader, "observe": observe,
 	"load_config": loadConfig, "register": register, "resolve": resolve, "put_sample": putSample, "get_sample": getSample,
 	"insert": insert, "order": placeOrder, "modify": modify, "work": work, "steps": runProgram,
-	"finish_twice": finishTwice, "sell": sell, "new_order": placeNewOrder,
+	"finish_twice": finishTwice, "query": queryOrders, "sell": sell, "new_order": placeNewOrder,
 }
 
 // optional returns a reply with one field, which is null if the library has found nothing.

@@ -29,6 +29,15 @@ func insert(client *keel.Client, r *request) (object, error) {
 	return object{"number": number}, err
 }
 
+func queryOrders(client *keel.Client, r *request) (object, error) {
+	page, err := keel.NewTable[order](r.Table).Query(background, client, keel.Query{Equal: keel.Fields{"user": r.User}})
+	numbers := []any{}
+	for _, row := range page.Rows {
+		numbers = append(numbers, row.ID)
+	}
+	return object{"numbers": numbers}, err
+}
+
 func placeOrder(client *keel.Client, r *request) (object, error) {
 	orders := keel.NewTable[order](r.Table)
 	var number any

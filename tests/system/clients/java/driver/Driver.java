@@ -154,6 +154,7 @@ public final class Driver {
       case "insert" -> Tables.insert(client, request);
       case "order" -> Tables.order(client, request);
       case "finish_twice" -> Tables.finishTwice(client, request);
+      case "query" -> Tables.query(client, request);
       case "sell" -> Tables.sell(client, request);
       case "new_order" -> Tables.newOrder(client, request);
       case "modify" -> Tables.modify(client, request);

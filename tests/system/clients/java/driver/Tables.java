@@ -44,6 +44,12 @@ final class Tables {
     return Wire.object("number", client.insert(table(request, Order.class), toOrder(request)));
   }
 
+  static ObjectNode query(KeelClient client, JsonNode request) {
+    Query query = Query.where("user", request.get("user").asText());
+    var rows = client.query(table(request, Order.class), query).rows();
+    return Wire.object("numbers", rows.stream().map(row -> row.id()).toList());
+  }
+
   static ObjectNode order(KeelClient client, JsonNode request) {
     Table<Order> orders = table(request, Order.class);
     Order order = toOrder(request);

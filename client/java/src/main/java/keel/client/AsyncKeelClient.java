@@ -132,7 +132,7 @@ public final class AsyncKeelClient {
 
   /** Reads a page of rows, as {@link KeelClient#query} does. */
   public <T> CompletableFuture<RowPage<T>> query(Table<T> table, Query query) {
-    return caller.start(() -> Operation.query(values, table, query));
+    return startQueued(timed -> timed.query(table, query));
   }
 
   /** Inserts a row, as {@link KeelClient#insert(Table, Object)} does. */

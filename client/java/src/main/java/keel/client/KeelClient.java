@@ -252,9 +252,9 @@ public final class KeelClient implements AutoCloseable {
     return caller.call(Operation.count(values, table, query));
   }
 
-  /** Reads a page of rows by an index. */
+  /** Reads a page of rows by an index, or without a limit all rows, at one revision. */
   public <T> RowPage<T> query(Table<T> table, Query query) {
-    return caller.call(Operation.query(values, table, query));
+    return TableCalls.query(caller, table, query);
   }
 
   /**

@@ -167,11 +167,6 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
         .map(reply -> table.toRow(values, rowId, reply::getValueBytes, Map.of()));
   }
 
-  static <T> Operation<RowPage<T>> query(Values values, Table<T> table, Query query) {
-    return query(query.encode(table, values, null).build())
-        .map(reply -> table.toPage(values, reply, List.of()));
-  }
-
   static Operation<Long> count(Values values, Table<?> table, Query query) {
     return query(query.encode(table, values, null).setCountOnly(true).build())
         .map(QueryResponse::getCount);

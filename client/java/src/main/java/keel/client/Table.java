@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.CreateTableRequest;
@@ -38,6 +39,9 @@ import keel.client.internal.api.UpdateRequest;
  * @param <T> the type of the rows, which Jackson must store as a JSON object
  */
 public final class Table<T> {
+  // With this limit, the server ends a page before it gets too large for one reply.
+  private static final long LIMIT_OF_SERVER = -1;
+
   private final CreateTableRequest definition;
   private final Class<T> type;
 
@@ -121,6 +125,25 @@ public final class Table<T> {
     }
     return new RowPage<>(
         List.copyOf(rows), Optional.of(reply.getCursor()).filter(at -> !at.isEmpty()));
+  }
+
+  /** Reads the page of a query with a limit, and all pages of one without. */
+  RowPage<T> readPages(
+      Values values,
+      QueryRequest.Builder query,
+      Function<QueryRequest, QueryResponse> read,
+      List<Reference> inserts) {
+    if (query.getLimit() != 0) {
+      return toPage(values, read.apply(query.build()), inserts);
+    }
+    List<Row<T>> rows = new ArrayList<>();
+    query.setLimit(LIMIT_OF_SERVER);
+    do {
+      QueryResponse reply = read.apply(query.build());
+      rows.addAll(toPage(values, reply, inserts).rows());
+      query.setCursor(reply.getCursor());
+    } while (!query.getCursor().isEmpty());
+    return new RowPage<>(List.copyOf(rows), Optional.empty());
   }
 
   Optional<T> toValue(Values values, QueryResponse reply, List<Reference> inserts) {

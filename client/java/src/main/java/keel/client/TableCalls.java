@@ -3,6 +3,7 @@ package keel.client;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Function;
 import keel.client.errors.KeelException;
 import keel.client.internal.Request;
 import keel.client.internal.Request.Kind;
@@ -14,11 +15,16 @@ import keel.client.internal.api.CreateTableRequest;
 import keel.client.internal.api.DropTableRequest;
 import keel.client.internal.api.Index;
 import keel.client.internal.api.ListTablesRequest;
+import keel.client.internal.api.QueryRequest;
+import keel.client.internal.api.QueryResponse;
+import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.TablesResponse;
+import keel.client.internal.api.TxnRequest;
+import keel.client.internal.api.TxnResponse;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The calls of the service keel.api.Tables. Each may take several requests, and blocks. */
+/** The calls on tables and queues that may take several requests. Each of them blocks. */
 final class TableCalls {
   private static final Logger LOG = LoggerFactory.getLogger(TableCalls.class);
   private static final long TASK_WAIT_US_MAX = 10_000_000;
@@ -57,6 +63,22 @@ final class TableCalls {
     DropTableRequest.Builder drop = DropTableRequest.newBuilder().setName(table);
     drop.getIndexBuilder().addAllFields(List.of(fields)).setUnique(isUnique);
     call(caller, new Request(Rpc.DROP_TABLE, Kind.WRITE, drop.build()));
+  }
+
+  static <T> RowPage<T> query(Caller caller, Table<T> table, Query query) {
+    QueryRequest.Builder request = query.encode(table, caller.values(), null);
+    Function<QueryRequest, QueryResponse> read =
+        page -> {
+          var txn =
+              TxnRequest.newBuilder().addSuccess(RequestOp.newBuilder().setRequestQuery(page));
+          TxnResponse reply = caller.call(Operation.txn(txn.build()));
+          // The next pages are built from the same request.
+          if (page.getRevision() == 0) {
+            request.setRevision(reply.getHeader().getRevision());
+          }
+          return reply.getResponses(0).getResponseQuery();
+        };
+    return table.readPages(caller.values(), request, read, List.of());
   }
 
   static <T> Optional<Task<T>> claim(Caller caller, TaskQueue<T> queue, Duration wait) {

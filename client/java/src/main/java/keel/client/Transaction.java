@@ -143,8 +143,8 @@ public final class Transaction {
 
   /** Reads a page of rows. A row that enters, leaves or changes this page is a conflict. */
   public <T> RowPage<T> query(Table<T> table, Query query) {
-    QueryResponse reply = steps().read(query.encode(table, values, steps.owner).build());
-    return table.toPage(values, reply, steps.inserts);
+    return table.readPages(
+        values, query.encode(table, values, steps.owner), steps()::read, steps.inserts);
   }
 
   /** Counts the rows of a query. Only a change of their number is a conflict. */

@@ -39,6 +39,17 @@ uint64_t FindRowsCost(const kv::CommandTraits& command, kv::KeyCache* keys) {
   return 3 * kv::kParseCostBytes * size_bytes;
 }
 
+// The trial of so many inserts would nearly always fail, and only after most of their work. Each
+// gets enough for a unique index and several others.
+uint64_t FindInsertsCost(const kv::CommandTraits& command) {
+  constexpr uint64_t kTrialInsertsMax = 400;
+  uint64_t inserts = 0;
+  kv::ForEachPart(command, [&inserts](const kv::OpTraits& part) {
+    if (part.keys.IsInTable() && !part.value.empty()) ++inserts;
+  });
+  return inserts > kTrialInsertsMax ? inserts * 2 * kv::kSearchCostBytes : 0;
+}
+
 void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* command) {
   command->is_trial = budget_bytes < limits.txn_read_bytes_max;
   command->budget_bytes = std::min(budget_bytes, limits.txn_read_bytes_max);
@@ -52,7 +63,7 @@ void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* 
 void SetFirstBudget(const RequestLimits& limits, kv::KeyCache* keys, kv::Command* command) {
   const kv::CommandTraits traits = kv::TraitsOfCommand(command->operation);
   if (!MayReadMuch(traits)) return;
-  const uint64_t rows_bytes = FindRowsCost(traits, keys);
+  const uint64_t rows_bytes = FindRowsCost(traits, keys) + FindInsertsCost(traits);
   const bool is_full = SkipsTrials(traits) || rows_bytes > SerialTasks::kWholeTurn;
   SetBudget(limits, is_full ? UINT64_MAX : std::max(kFirstBudgetBytes, rows_bytes), command);
 }

@@ -5,7 +5,8 @@
 // runs as a trial with a small budget (kv/command/command.h), which is enough for nearly all. A
 // write that exceeds it has had no effect. It is proposed again with a larger budget, in a turn: a
 // user has only a few of these turns, and only one for the full budget. The size of a row that is
-// named by its id is known, so its update gets what it needs at once. Pure functions.
+// named by its id is known, so its update gets what it needs at once, and so do hundreds of
+// inserts. Pure functions.
 #pragma once
 
 #include <cstdint>

@@ -153,7 +153,7 @@ def test_a_query_prints_csv(cluster):
     insert(cluster, {"user": 'a "b",\n字', "total": 2**63 - 1, "a,b": [1, "x"]})
     insert(cluster, {"user": "", "zip": "007", "total": None})
     assert list(csv.reader(io.StringIO(run(cluster, *query)))) == [
-        ["ID", "a,b", "total", "user", "zip"], ["1", '[1,"x"]', str(2**63 - 1), 'a "b",\n字', ""], ["2", "", "null", "", "007"]]
+        ["ID", "a,b", "total", "user", "zip"], ["1", '[1,"x"]', str(2**63 - 1), 'a "b",\n字', ""], ["2", "", "", "", "007"]]
     assert "--cursor" in keelctl(cluster, *query, "--limit=1").stderr
     assert "csv not supported" in fails(cluster, "feature", "table", "delete", "orders", "1", "-w", "csv")
     assert verify(cluster) == 2

@@ -1,8 +1,12 @@
 #include "tools/keelctl/commands/table/common.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
+#include "api/errors/list.h"
 #include "base/text.h"
 #include "keel/table_row.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -36,36 +40,25 @@ Result<api::TablesResponse> AwaitIndexes(CommandContext& context, const std::str
   }
 }
 
-// Follows RFC 4180. A string is written as its text, any other value as JSON, and a missing one as
-// nothing.
-std::string CsvCell(const document::Value* value) {
-  if (value == nullptr) return "";
-  const bool is_string = value->kind == document::Value::Kind::kString;
-  std::string text = is_string ? value->text : document::ToJson(*value);
-  if (!text.empty() && text.find_first_of(",\"\r\n") == std::string::npos) return text;
-  std::string quoted = "\"";
-  for (const char c : text) quoted.append(c == '"' ? 2 : 1, c);
-  return quoted + "\"";
+// Prints the rows as they arrive, so that any number of them fits.
+ExitCode PrintQueryAsJson(CommandContext& context, api::QueryRequest query) {
+  std::string text = R"({"rows":[)";
+  std::string cursor;
+  const char* separator = "";
+  const Status status = WalkQuery(context, &query, [&](const api::QueryResponse& page) {
+    for (const mvccpb::KeyValue& kv : page.rows())
+      text += std::exchange(separator, ",") + RowJson(ParseTableRow(query.table(), kv));
+    context.Out(std::exchange(text, ""));
+    cursor = page.cursor();
+    return Status();
+  });
+  if (!status.ok()) return context.Fail(status);
+  return context.Print(R"(],"cursor":)" + JsonString(cursor) + "}\n");
 }
 
-std::string RowPageCsv(const RowPage& page) {
-  const std::set<std::string> fields = ListFields(page);
-  std::string text = "ID";
-  for (const std::string& field : fields) {
-    const document::Value name = document::Value::String(field);
-    text += "," + CsvCell(&name);
-  }
-  for (const TableRow& row : page.rows) {
-    text += "\n" + CsvCell(&row.id);
-    for (const std::string& field : fields) text += "," + CsvCell(row.value.Find(field));
-  }
-  return text + "\n";
-}
-
-std::string RowPageJson(const RowPage& page) {
-  JsonArray rows;
-  for (const TableRow& row : page.rows) rows.Add(RowJson(row));
-  return JsonObject().Raw("rows", rows.End()).Text("cursor", page.cursor).End();
+ExitCode NoteNextPage(CommandContext& context, const std::string& cursor) {
+  if (!cursor.empty()) context.terminal().Note("For the next page, add --cursor " + cursor);
+  return ExitCode::kSuccess;
 }
 
 }  // namespace
@@ -228,18 +221,82 @@ std::set<std::string> ListFields(const RowPage& page) {
   return fields;
 }
 
-Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query) {
+Status WalkQuery(CommandContext& context, api::QueryRequest* query,
+                 const std::function<Status(const api::QueryResponse&)>& take) {
   api::TxnRequest request;
-  *request.add_success()->mutable_request_query() = query;
-  const auto reply =
-      context.calls().Any<api::TxnResponse>(method::kKeelTxn, request, {.is_read = true});
-  if (!reply.ok()) return reply.status();
-  if (reply->responses_size() != 1) return Internal("the reply to the query is empty");
-  const api::QueryResponse& found = reply->responses(0).response_query();
-  RowPage page{.cursor = found.cursor(), .count = found.count()};
-  for (const mvccpb::KeyValue& kv : found.rows())
-    page.rows.push_back(ParseTableRow(query.table(), kv));
-  return page;
+  api::QueryRequest& page = *request.add_success()->mutable_request_query();
+  page = *query;
+  if (query->limit() <= 0) page.set_limit(-1);  // the server ends each page
+  Limits limits{.is_read = true};
+  while (true) {
+    if (page.revision() != 0 && !context.flags().IsSet("command-timeout"))
+      limits.timeout_us = kBulkTimeoutUs;
+    const auto reply = context.calls().Any<api::TxnResponse>(method::kKeelTxn, request, limits);
+    if (HasReason(reply.status(), ApiError::kCompacted)) {
+      return reply.status().WithMessage(
+          "revision " + std::to_string(page.revision()) +
+          " was compacted before all its rows were read: start again at a newer revision, and "
+          "keep more history if this happens again");
+    }
+    KEEL_RETURN_IF_ERROR(reply.status());
+    if (reply->responses_size() != 1) return Internal("the reply to the query is empty");
+    if (query->revision() == 0) query->set_revision(reply->header().revision());
+    const api::QueryResponse& found = reply->responses(0).response_query();
+    KEEL_RETURN_IF_ERROR(take(found));
+    if (query->limit() > 0 || found.cursor().empty()) return {};
+    page.set_revision(query->revision());
+    page.set_cursor(found.cursor());
+  }
+}
+
+Status AddFieldsOfFlag(const FlagValues& flags, api::QueryRequest* query) {
+  for (const std::string& list : flags.All("fields")) {
+    if (!IsUtf8(list)) return InvalidArgument("--fields must be UTF-8 text");
+    for (const std::string& field : SplitList(list)) query->add_fields(field);
+  }
+  return {};
+}
+
+Result<WrittenRows> WriteRowFile(CommandContext& context, api::QueryRequest query,
+                                 RowFormatter::Options options, int descriptor) {
+  options.table = query.table();
+  options.fields.assign(query.fields().begin(), query.fields().end());
+  RowFormatter formatter(std::move(options));
+  uint64_t total = 0;
+  std::optional<Progress> progress;
+  progress.emplace(&context.terminal(), Progress::Options{"examined", HumanCount});
+  const auto survey = [&](const api::QueryResponse& page) {
+    for (const mvccpb::KeyValue& row : page.rows()) KEEL_RETURN_IF_ERROR(formatter.Survey(row));
+    total += static_cast<uint64_t>(page.rows_size());
+    progress->Update(total);
+    return Status();
+  };
+  KEEL_RETURN_IF_ERROR(WalkQuery(context, &query, survey));
+  progress.emplace(&context.terminal(), Progress::Options{"exported", HumanCount, total});
+  WrittenRows written{.revision = query.revision()};
+  std::string text = formatter.Begin();
+  const auto append = [&](const api::QueryResponse& page) {
+    for (const mvccpb::KeyValue& row : page.rows())
+      KEEL_RETURN_IF_ERROR(formatter.Append(row, &text));
+    written.rows += static_cast<uint64_t>(page.rows_size());
+    written.cursor = page.cursor();
+    if (isatty(descriptor) != 1) progress->Update(written.rows);
+    return WriteWhole(descriptor, std::exchange(text, ""));
+  };
+  KEEL_RETURN_IF_ERROR(WalkQuery(context, &query, append));
+  return written;
+}
+
+Result<RowPage> QueryRows(CommandContext& context, api::QueryRequest query) {
+  RowPage all;
+  KEEL_RETURN_IF_ERROR(WalkQuery(context, &query, [&](const api::QueryResponse& page) {
+    for (const mvccpb::KeyValue& kv : page.rows())
+      all.rows.push_back(ParseTableRow(query.table(), kv));
+    all.cursor = page.cursor();
+    all.count = page.count();
+    return Status();
+  }));
+  return all;
 }
 
 ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
@@ -252,23 +309,25 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
   const bool is_csv = context.style().format == Format::kCsv;
   if (flags.IsSet("limit") || !(query.count_only() || is_csv))
     query.set_limit(flags.Integer("limit"));
+  const bool is_json = context.style().format == Format::kJson;
+  if (is_json && !query.count_only()) return PrintQueryAsJson(context, query);
+  if (is_csv && !query.count_only()) {
+    const Result<WrittenRows> written =
+        WriteRowFile(context, query, {.id_column = "ID", .is_for_import = false}, STDOUT_FILENO);
+    return written.ok() ? NoteNextPage(context, written->cursor) : context.Fail(written.status());
+  }
   const Result<RowPage> page = QueryRows(context, query);
   if (!page.ok()) return context.Fail(page.status());
-  const bool is_json = context.style().format == Format::kJson;
   if (query.count_only()) {
     const std::string json = JsonObject().Number("count", page->count).End();
     return context.Print((is_json ? json : std::to_string(page->count)) + "\n");
   }
-  if (is_json) return context.Print(RowPageJson(*page) + "\n");
-  if (page->rows.empty() && !is_csv) {
+  if (page->rows.empty()) {
     context.terminal().Note("Nothing was found.");
     return ExitCode::kSuccess;
   }
-  context.Out(is_csv ? RowPageCsv(*page) : to_columns(context.terminal(), *page).DrawPlain());
-  if (!page->cursor.empty()) {
-    context.terminal().Note("For the next page, add --cursor " + page->cursor);
-  }
-  return ExitCode::kSuccess;
+  context.Out(to_columns(context.terminal(), *page).DrawPlain());
+  return NoteNextPage(context, page->cursor);
 }
 
 Result<api::TxnResponse> WriteRows(CommandContext& context, const api::TxnRequest& request) {

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,6 +15,7 @@
 #include "base/document/value.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/output/table.h"
+#include "tools/keelctl/rows/row_formatter.h"
 
 namespace keel::ctl {
 
@@ -69,13 +71,29 @@ struct TableRow {
 [[nodiscard]] TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv);
 [[nodiscard]] std::string RowJson(const TableRow& row);
 
+// Passes the reply to `take`; without a limit, the replies for all pages. It sets the revision of
+// the query if that has none, so all pages, and a second walk, show the same state.
+Status WalkQuery(CommandContext& context, api::QueryRequest* query,
+                 const std::function<Status(const api::QueryResponse&)>& take);
+// Takes the fields from the flag --fields.
+Status AddFieldsOfFlag(const FlagValues& flags, api::QueryRequest* query);
+
+struct WrittenRows {
+  uint64_t rows = 0;
+  int64_t revision = 0;
+  std::string cursor;
+};
+// Writes the rows of the query as a file. The table and the fields are those of the query.
+[[nodiscard]] Result<WrittenRows> WriteRowFile(CommandContext& context, api::QueryRequest query,
+                                               RowFormatter::Options options, int descriptor);
+
 struct RowPage {
   std::vector<TableRow> rows;
   std::string cursor;
   int64_t count = 0;  // if the query asks only for that
 };
 [[nodiscard]] std::set<std::string> ListFields(const RowPage& page);
-[[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query);
+[[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, api::QueryRequest query);
 inline constexpr Flag kPageLimitFlag = {"limit", 0, FlagKind::kInteger, "100",
                                         "show at most this many (0: all)"};
 inline constexpr Flag kCursorFlag = {"cursor", 0, FlagKind::kText, "",

@@ -111,10 +111,7 @@ Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
   query.set_order_by(context.flags().Text("order-by"));
   query.set_reverse(context.flags().Switch("reverse"));
   query.set_count_only(context.flags().Switch("count"));
-  for (const std::string& list : context.flags().All("fields")) {
-    if (!IsUtf8(list)) return InvalidArgument("--fields must be UTF-8 text");
-    for (const std::string& field : SplitList(list)) query.add_fields(field);
-  }
+  KEEL_RETURN_IF_ERROR(AddFieldsOfFlag(context.flags(), &query));
   JsonObject equal;
   for (const std::string& word : std::span(context.words()).subspan(1)) {
     KEEL_ASSIGN_OR_RETURN(const FieldTerm term, ParseFieldTerm(word, /*allows_bounds=*/true));

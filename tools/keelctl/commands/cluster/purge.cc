@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "api/etcdserverpb/auth.pb.h"
@@ -32,6 +34,7 @@ using PurgeClock = std::chrono::steady_clock;
 constexpr auto kPurgePoll = std::chrono::milliseconds(100);
 // A shorter stage is not worth a line.
 constexpr auto kPurgeNoteAfter = std::chrono::seconds(2);
+constexpr auto kPurgeNoteEvery = std::chrono::seconds(15);
 constexpr Limits kPurgeRead{.is_idempotent = true};
 
 // A place that still has deleted data, and what to do about it.
@@ -73,12 +76,12 @@ Result<PurgeReply> PurgeOneMember(CommandContext& context, const SurveyedMember&
   if (!member.answers) return Unavailable("it does not answer (" + member.reason + ")");
   api::PurgeMemberRequest request;
   request.set_index(index);
-  Progress progress(&context.terminal(),
-                    {.what = "rewriting the store of " + member.name(), .write = HumanEstimate});
+  std::optional<Progress> progress;
   const auto wait_max = ToMilliseconds(context.flags().DurationUs("wait"));
   std::string state;
   PurgeClock::time_point since;
-  for (bool is_noted = false;; interrupt::SleepUntil(PurgeClock::now() + kPurgePoll)) {
+  PurgeClock::duration next_note{};
+  for (;; interrupt::SleepUntil(PurgeClock::now() + kPurgePoll)) {
     if (interrupt::StopRequested()) return Cancelled("the command was interrupted");
     auto reply = context.calls().At<PurgeReply>(member.endpoint, method::kPurgeMember, request);
     if (reply.ok() && reply->header().member_id() != member.member.id())
@@ -89,17 +92,22 @@ Result<PurgeReply> PurgeOneMember(CommandContext& context, const SurveyedMember&
     const std::string now = reply.ok() ? DescribeStage(stage) : DescribeFailure(reply.status());
     if (std::exchange(state, now) != now) {
       since = PurgeClock::now();
-      is_noted = false;
+      next_note = kPurgeNoteAfter;
+      progress.reset();
     }
     const auto waited = PurgeClock::now() - since;
     const bool awaits_archive = stage == PurgeReply::AWAITING_ARCHIVE;
     if (stage == PurgeReply::COPYING) {
-      progress.Update(reply->copied_bytes());
+      const std::string what = "rewriting the store of " + member.name();
+      if (!progress.has_value())
+        progress.emplace(&context.terminal(), Progress::Options{what, HumanEstimate});
+      progress->Update(reply->copied_bytes());
     } else if ((awaits_archive && *is_archive_stalled) ||
                (stage != PurgeReply::COMPACTING && waited > wait_max)) {
       *is_archive_stalled |= awaits_archive;
       return DeadlineExceeded(state);
-    } else if (waited > kPurgeNoteAfter && !std::exchange(is_noted, true)) {
+    } else if (waited > next_note) {
+      next_note += kPurgeNoteEvery;
       context.terminal().Note("waiting for " + member.name() + ": " + state);
     }
   }
@@ -107,7 +115,8 @@ Result<PurgeReply> PurgeOneMember(CommandContext& context, const SurveyedMember&
 
 // One member at a time, so that the others serve at full speed.
 void PurgeMembers(CommandContext& context, Survey survey, uint64_t index, PurgeReport* report) {
-  std::ranges::stable_partition(survey.members, [](const auto& each) { return !each.leads(); });
+  std::stable_partition(survey.members.begin(), survey.members.end(),
+                        [](const auto& each) { return !each.leads(); });
   bool is_archive_stalled = false;  // the other members would wait for it just as long
   for (const SurveyedMember& member : survey.members) {
     const std::string name = member.name();

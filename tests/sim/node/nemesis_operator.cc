@@ -148,8 +148,8 @@ bool Nemesis::StartReplace() {
   return ProposeChange(FaultKind::kReplace, raft::ReplaceVoter(leaves, spare->member->id()));
 }
 
-// Compacts the history up to the oldest revision that a watch still needs, and changes some
-// settings.
+// Compacts the history up to the oldest revision that a watch still needs, changes some settings,
+// and lets the member rewrite its files.
 bool Nemesis::StartCompact() {
   MemberSlot* slot = PickUp();
   const Revision floor = simulation_->watch_clients().Floor();
@@ -162,6 +162,8 @@ bool Nemesis::StartCompact() {
     simulation_->tracker().Propose(slot->member, {.operation = operation},
                                    [](const node::ProposalOutcome*) {});
   }
+  node::Node& node = slot->member->node();
+  node.RequestPurge(node.view()->applied(), [](const node::PurgeProgress&) {});
   Count(FaultKind::kCompact);
   return true;
 }

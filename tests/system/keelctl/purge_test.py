@@ -3,6 +3,7 @@
 import functools
 import itertools
 import json
+import pathlib
 import random
 import re
 import string
@@ -12,8 +13,10 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_CLIENT, end_client, field
 from tests.support.repeating import repeating
+from tests.support.settings import ROOT
 from tests.support.steady_cluster import SteadyCluster
 from tests.system.backup.calls import wait_until_archived
+from tests.system.feed import sides
 from tests.system.keelctl.calls import CODES, KEELCTL, keelctl, run
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
@@ -257,3 +260,19 @@ def test_members_that_are_killed_during_the_purge_are_purged_after_their_restart
     assert command.returncode == 0, output
     assert erased.find(cluster.directory) == set()
     assert_has_keys(cluster, written)
+
+
+@pytest.mark.slow
+def test_the_statements_of_the_guide_erase_a_customer_in_postgresql(cluster, postgres):
+    erased, kept = Words(10), Words(11)
+    sides.create(cluster, "customers")
+    sides.write(cluster, "customers", {1: {"email": erased.new(), "at": "2020-05-06"}, 2: {"email": kept.new()}})
+    sides.catch_up(cluster, postgres, "customers")
+    run(cluster, "table", "retire", "customers", "--before=at=90d", f"--to={postgres.url}", "--yes")
+    sides.catch_up(cluster, postgres, "customers")
+    postgres.psql(stdin="CHECKPOINT")
+    assert erased.find(postgres.data_dir / "base") == erased.all
+    guide = (pathlib.Path(ROOT) / "docs/guides/erase.md").read_text(encoding="utf-8")
+    postgres.psql(stdin="".join(re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)) + "CHECKPOINT;")
+    assert erased.find(postgres.data_dir / "base") == set()
+    assert kept.find(postgres.data_dir / "base") == kept.all

@@ -43,7 +43,8 @@ std::string DescribeValues(const kv::SettingInfo& info) {
     case kv::SettingType::kSwitch:
       return "true or false";
     case kv::SettingType::kHistory:
-      return "a duration such as 24h, a number of revisions such as 10000rev, auto, or 0 for all";
+      return "a duration such as 24h, a number of revisions such as 10000rev, auto, or 0 to keep "
+             "all";
   }
   return {};
 }

@@ -8,10 +8,9 @@ TABLES = ("accounts", "stock", "orders")
 # So many accounts make a copy last for several steps, between which a fault can fall.
 ACCOUNT_COUNT, FIRST_CENTS = 3000, 1_000_000
 ITEM_COUNT, FIRST_STOCK = 20, 1_000_000
-# The retirement may be ahead of the feed, so an order counts only if the feed has reached its revision.
 BALANCE = """
 WITH sold AS (SELECT coalesce(sum((data->>'cents')::bigint), 0) AS cents, coalesce(sum((data->>'count')::bigint), 0) AS count
-              FROM keel.orders_all WHERE is_retired IS FALSE OR revision <= (SELECT revision FROM keel.keel_status))
+              FROM keel.orders_all)
 SELECT (SELECT revision FROM keel.keel_status),
        (SELECT sum((data->>'cents')::bigint) FROM keel.accounts) + cents,
        (SELECT sum((data->>'count')::bigint) FROM keel.stock) + count

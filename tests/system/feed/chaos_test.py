@@ -309,7 +309,6 @@ def test_the_books_balance_in_postgres_through_kills_and_a_restore(shop, seconds
     shop.wait_for_shipments(1)
     shop.feed.run("--once")
     shop.feed.start()
-    wait_for("the first retirement has made its view", lambda: shop.retirement.run() or shop.postgres.value("SELECT to_regclass('keel.orders_all')"), WAIT_S)
     with repeating(auditor.check, 0.02):
         with repeating(nemesis.retire, 0.5):
             nemesis.run(seconds)

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import re
 import shutil
 import signal
@@ -12,10 +13,12 @@ import urllib.request
 import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster
+from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
+from tests.support.pages import shell_blocks
 from tests.support.ports import free_ports
 from tests.support.postgres import Postgres
-from tests.system.feed.sides import (COMMIT, await_revision, catch_up, compact, create, feed_once, rows_in_keel, rows_in_sql, running,
+from tests.support.settings import BIN
+from tests.system.feed.sides import (COMMIT, accept_word, await_revision, catch_up, compact, create, feed_once, rows_in_keel, rows_in_sql, running,
                                      through, write)
 from tests.system.keelctl.calls import KEELCTL, keelctl, run
 
@@ -143,6 +146,16 @@ def test_a_repair_writes_only_the_differences_and_keeps_the_users_objects(cluste
     assert_equal(cluster, postgres, "orders")
 
 
+def test_a_repair_of_a_table_that_was_empty_reads_no_row_again_and_again(cluster, postgres):
+    create(cluster, "orders")
+    catch_up(cluster, postgres, "orders")
+    postgres.query("VACUUM ANALYZE")
+    compact(cluster, write(cluster, "orders", numbered(5000)))
+    assert "again" in catch_up(cluster, postgres, "orders")
+    counts = "SELECT seq_scan FROM pg_stat_user_tables WHERE relname = 'orders' AND n_tup_ins = 5000"
+    assert int(wait_for("PostgreSQL has counted the scans", lambda: postgres.value(counts))) < 100
+
+
 def test_lost_commits_and_lost_replies_repeat_no_change_and_divide_no_transaction(cluster, postgres, start_proxy):
     create(cluster, "orders", "users")
     catch_up(cluster, postgres, "orders", "users")
@@ -183,7 +196,7 @@ def test_a_second_feed_adds_its_table_waits_and_takes_over(cluster, postgres):
             (first if waiting is second else second).kill()
             await_revision(postgres, write(cluster, "orders", {1: None}, users={1: None}))
     assert_equal(cluster, postgres, "orders", "users")
-    postgres.query("DROP TABLE keel.users")
+    postgres.query("DROP TABLE keel.users CASCADE")
     assert "Delivered orders up" in catch_up(cluster, postgres, "orders")
 
 
@@ -221,11 +234,6 @@ def test_a_feed_that_freezes_within_its_transaction_does_not_stop_the_next_one(c
     assert_equal(cluster, postgres, "orders")
 
 
-def accept_word(result):
-    assert result.returncode == 1, result.stderr
-    return re.search(r"--accept-cluster (\S+):", result.stderr)[1]
-
-
 def test_after_a_restore_it_stops_and_then_sets_the_lost_rows_aside(cluster, postgres, keeld, start_proxy):
     create(cluster, "orders")
     write(cluster, "orders", numbered(40))
@@ -252,7 +260,7 @@ def test_after_a_restore_it_stops_and_then_sets_the_lost_rows_aside(cluster, pos
         assert accept_word(feed_once(restored, postgres.url, "orders", "--accept-cluster=yes")) == word
         assert rows_in_sql(postgres, "orders") == before
         catch_up(restored, postgres, "orders", "--schema=other")
-        catch_up(restored, postgres, "orders", f"--accept-cluster={word}")
+        assert "keel.keel_set_aside: 3." in catch_up(restored, postgres, "orders", f"--accept-cluster={word}")
         assert_equal(restored, postgres, "orders")
         lost = [("1", {"n": 100}), ("3", {"n": 300}), ("41", {"n": 41})]
         assert set_aside(postgres) == lost
@@ -262,6 +270,12 @@ def test_after_a_restore_it_stops_and_then_sets_the_lost_rows_aside(cluster, pos
         assert "again" in catch_up(restored, postgres, "orders", f"--accept-cluster={word}")
         assert set_aside(postgres) == lost
         assert accept_word(feed_once(cluster, postgres.url, "orders", f"--accept-cluster={word}")) != word
+
+        block, = shell_blocks("docs/reference/feed.md", __file__)
+        environment = dict(PATIENT_ENVIRONMENT, KEELCTL_ENDPOINTS=restored.members[0].endpoint, PATH=f"{BIN}:{os.environ['PATH']}")
+        result = subprocess.run(["bash", "-ec", block.script.replace("psql reports", "psql postgres")], cwd=cluster.directory,
+                                env=postgres.environment(environment), capture_output=True, text=True, check=False)
+        assert result.stderr.count("a different row") == 2 and rows_in_keel(restored, "orders")["41"] == {"n": 41}, result.stderr
 
 
 def test_a_cluster_that_has_gone_back_stays_refused_after_it_has_caught_up(cluster, postgres):
@@ -287,18 +301,21 @@ def test_a_cluster_that_has_gone_back_stays_refused_after_it_has_caught_up(clust
 
 
 def test_mistakes_are_refused_and_touch_no_table_of_the_user(cluster, postgres):
-    create(cluster, "orders", "a-b", "a.b", "keel_copy")
+    create(cluster, "orders", "orders_all", "a-b", "a.b", "keel_copy")
     postgres.query("CREATE TABLE public.orders AS SELECT 'mine' AS id")
     postgres.query("CREATE DATABASE latin ENCODING LATIN1 TEMPLATE template0")
     for url, arguments, words in (
             (postgres.url, ["orders", "--schema=public"], "public.orders exists"),
             (postgres.url, ["a-b", "a.b"], "would share a name"),
+            (postgres.url, ["orders", "orders_all"], "would share a name"),
             (postgres.url, ["keel_copy"], "keel.keel_copy exists"),
             (postgres.url, ["ordres"], "ordres"),
             (postgres.url, ["orders", "--schema=My Schema"], "invalid --schema"),
             (postgres.url, ["orders", "--from=1"], "--from is only for"),
             (postgres.url.replace("keel@", "nobody:hush@"), ["orders"], "does not exist"),
             (postgres.url.removesuffix("postgres") + "latin", ["orders"], "LATIN1"),
+            ("postgresql://me:a@hush@host/db", ["orders"], "invalid --to"),
+            ("postgresql://me:hush/a@host/db", ["orders"], "invalid --to"),
             ("mysql://me:hush@host/db", ["orders"], "invalid --to"),
             ("-", ["orders", "--from=1"], "invalid position")):
         result = feed_once(cluster, url, *arguments)
@@ -354,4 +371,4 @@ def test_json_lines_resume_after_any_line(cluster):
     assert "restored" in feed_once(cluster, "-", "orders", "users", f"--from=f{again[-1]['position']}").stderr
     with open("/dev/full", "wb") as full:
         result = subprocess.run(cluster.client_command(KEELCTL, "feed", "orders", "--to", "-"), stdout=full, stderr=subprocess.PIPE, check=False)
-    assert result.returncode == 1 and b"cannot write" in result.stderr
+    assert result.returncode == 1 and b"could not write" in result.stderr

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import subprocess
 
 from etcd3 import etcdrpc as rpc
@@ -67,6 +68,11 @@ def catch_up(cluster, postgres, *arguments):
     result = feed_once(cluster, postgres.url, *arguments)
     assert result.returncode == 0, result.stderr
     return result.stderr
+
+
+def accept_word(result):
+    assert result.returncode == 1, result.stderr
+    return re.search(r"--accept-cluster (\S+):", result.stderr)[1]
 
 
 def await_revision(postgres, revision):

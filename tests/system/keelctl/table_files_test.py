@@ -125,6 +125,15 @@ def test_rows_without_ids_are_not_added_twice_from_a_changed_file(cluster, tmp_p
     for _ in range(2):
         assert import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")[0].returncode == 0
     assert list(numbered_rows(cluster, "orders").values()) == [{"n": 0}, {"x": 1}, {"x": 1}, {"n": 1}, {"n": 2}, {"x": 1}]
+    run(cluster, "del", "--prefix", "orders/")
+    assert import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")[0].returncode == 0 and count_rows(cluster) == 1
+
+
+def test_a_file_without_commas_or_without_a_header_is_refused(cluster, tmp_path):
+    run(cluster, "table", "create", "orders")
+    for text, words in (("id;item\n1;tea\n", "with commas"), ("1,tea\n2,cup\n", "add a header"), ("id,item\r1,tea\r", "CR alone")):
+        result, _ = import_text(cluster, tmp_path / "a.csv", text)
+        assert result.returncode == 1 and words in result.stderr and count_rows(cluster) == 0
 
 
 @pytest.mark.cluster(make=lambda program, nodes: LossyCluster(program))

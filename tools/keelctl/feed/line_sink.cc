@@ -2,32 +2,18 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <utility>
 
 #include "kv/table/json.h"
-#include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/feed/sink.h"
 #include "tools/keelctl/feed/sql_rows.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/rows/row_file.h"
 
 namespace keel::ctl::feed {
 namespace {
 
-constexpr std::chrono::seconds kIdleCommitInterval(10);
-
-// Unlike the terminal's function, this one notices a closed pipe or a full disk.
-Status WriteOutput(std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t written = ::write(STDOUT_FILENO, text.data(), text.size());
-    if (written < 0 && errno != EINTR) {
-      return FailedPrecondition(ErrnoStatus(errno, "cannot write to standard output").message());
-    }
-    text.remove_prefix(static_cast<size_t>(std::max<ssize_t>(written, 0)));
-    if (!text.empty() && interrupt::StopRequested()) return Cancelled("interrupted");
-  }
-  return {};
-}
+constexpr std::chrono::seconds kIdleCommitInterval(1);
 
 std::string EndLine(JsonObject& line, const Position& position) {
   return line.Text("position", position.ToString()).End() + "\n";
@@ -83,7 +69,8 @@ class LineSink final : public Sink {
       committed_at_ = now;
     }
     position_ = step.to;
-    return WriteOutput(text);
+    // Unlike the terminal, this notices a closed pipe or a full disk.
+    return WriteWhole(STDOUT_FILENO, text);
   }
 
   Result<std::optional<SteadyTime>> WatchOtherFeed() override {

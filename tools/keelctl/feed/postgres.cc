@@ -60,8 +60,22 @@ Postgres::Rows RowsOf(const PGresult* result) {
 
 Status CheckConnectionString(const std::string& address) {
   PQconninfoOption* const options = PQconninfoParse(address.c_str(), nullptr);
+  bool has_split_password = false;  // libpq's errors would print its parts
+  for (const PQconninfoOption* each = options; each != nullptr && each->keyword != nullptr;
+       ++each) {
+    const std::string_view name = each->keyword;
+    if (each->val != nullptr && (name == "host" || name == "port" || name == "dbname")) {
+      has_split_password |= std::string_view(each->val).find('@', 1) != std::string_view::npos;
+    }
+  }
+  const bool is_valid = options != nullptr && !Trim(address).empty();
   PQconninfoFree(options);
-  if (options != nullptr && !Trim(address).empty()) return {};
+  if (has_split_password && address.starts_with("postgres")) {
+    return InvalidArgument(
+        "invalid --to: its password seems to have @ or /, so put that into ~/.pgpass or "
+        "PGPASSWORD");
+  }
+  if (is_valid) return {};
   return InvalidArgument(
       "invalid --to: want a connection string such as postgresql://USER@HOST/DATABASE");
 }
@@ -95,13 +109,15 @@ Status Postgres::Connect() {
   };
   // libpq gives no code for a failed login. So a running server must refuse it a second time.
   if (!connect()) {
-    if (has_connected_ || interrupt::StopRequested() ||
+    if (!description_.empty() || interrupt::StopRequested() ||
         PQpingParams(names, values, /*expand_dbname=*/1) != PQPING_OK) {
       return Disconnect();
     }
     if (!connect()) return FailedPrecondition(Disconnect().message());
   }
-  has_connected_ = true;
+  const std::string host = PQhost(connection_.get());
+  description_ = "the database " + std::string(PQdb(connection_.get())) + " on " +
+                 (host.starts_with('/') ? "this host" : host);
   PQsetNoticeProcessor(connection_.get(), [](void*, const char*) {}, nullptr);
   if (PQsetnonblocking(connection_.get(), 1) != 0) return Disconnect();
   const char* const status = PQparameterStatus(connection_.get(), "server_encoding");

@@ -40,8 +40,10 @@ class Postgres {
 
   // Calls will call this function again and again while they wait. It may be empty.
   void SetMeanwhile(std::function<void()> meanwhile) { meanwhile_ = std::move(meanwhile); }
-  // Requires a call that has succeeded.
+  // These two require a call that has succeeded.
   [[nodiscard]] bool is_utf8() const { return is_utf8_; }
+  // Returns "the database reports on HOST".
+  [[nodiscard]] const std::string& description() const { return description_; }
 
  private:
   struct Finish {
@@ -57,7 +59,7 @@ class Postgres {
   const std::string address_;
   std::unique_ptr<pg_conn, Finish> connection_;
   std::function<void()> meanwhile_;
-  bool has_connected_ = false;
+  std::string description_;  // empty until the first connection
   bool is_utf8_ = true;
 };
 

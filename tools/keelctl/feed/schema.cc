@@ -1,6 +1,7 @@
 #include "tools/keelctl/feed/schema.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/bytes.h"
 #include "base/crypto/crypt.h"
@@ -76,21 +77,25 @@ Status Schema::Create(const Head& head) {
       "CREATE TABLE " + feed +
           " (format int PRIMARY KEY, cluster text NOT NULL, position text, revision bigint, "
           "current_at timestamptz NOT NULL DEFAULT now(), is_copying boolean NOT NULL DEFAULT "
-          "false, must_set_aside boolean NOT NULL DEFAULT false)",
+          "false, generation int NOT NULL DEFAULT 0, visible_generation int NOT NULL DEFAULT 0)",
       "CREATE TABLE " + Qualify("keel_tables") +
           " (name text PRIMARY KEY, sql_name text NOT NULL, is_fed boolean NOT NULL, has_rows "
           "boolean NOT NULL, has_retired boolean NOT NULL, retired_at timestamptz)",
       "CREATE TABLE " + Qualify("keel_copy") + " (" + rows + ", PRIMARY KEY (table_name, id))",
-      "CREATE TABLE " + Qualify("keel_set_aside") + " (" + rows + ", set_aside_at timestamptz)",
+      // A database with logical replication refuses updates of a table without a primary key.
+      "CREATE TABLE " + Qualify("keel_set_aside") + " (" + rows +
+          ", set_aside_at timestamptz, number bigserial PRIMARY KEY)",
       "CREATE VIEW " + Qualify("keel_status") +
-          " AS SELECT cluster, revision, now() - current_at AS lag, is_copying FROM " + feed};
+          " AS SELECT cluster, revision, CASE WHEN revision IS NOT NULL THEN now() - current_at "
+          "END AS lag, is_copying FROM " +
+          feed};
   KEEL_RETURN_IF_ERROR(database_.Execute(Join(statements, "; ")));
   return database_.Execute("INSERT INTO " + feed + " (format, cluster) VALUES ($1, $2)",
                            {std::string(kSchemaFormat), head.cluster});
 }
 
 Result<Schema::State> Schema::Open(const ReadHeadNow& read_head) {
-  KEEL_ASSIGN_OR_RETURN(const bool exists, Exists("keel_feed"));
+  KEEL_ASSIGN_OR_RETURN(const bool exists, IsCreated());
   if (!exists) {
     KEEL_ASSIGN_OR_RETURN(const Head head, read_head());
     KEEL_RETURN_IF_ERROR(Create(head));
@@ -122,6 +127,9 @@ Result<Schema::State> Schema::Open(const ReadHeadNow& read_head) {
     KEEL_RETURN_IF_ERROR(Accept(state.head, owner));
     state.position.reset();
   }
+  KEEL_ASSIGN_OR_RETURN(const Postgres::Rows generation,
+                        database_.Query("SELECT generation FROM " + Qualify("keel_feed")));
+  state.generation = generation[0][0];
   KEEL_ASSIGN_OR_RETURN(state.tables, ReadTables());
   return state;
 }
@@ -148,7 +156,7 @@ Status Schema::Accept(const Head& head, const std::string& owner) {
                                          kRowColumns + " FROM " + Qualify("keel_copy") +
                                          "; DELETE FROM " + Qualify("keel_copy")));
   return database_.Execute("UPDATE " + Qualify("keel_feed") +
-                               " SET cluster = $1, position = NULL, must_set_aside = true",
+                               " SET cluster = $1, position = NULL, generation = generation + 1",
                            {head.cluster});
 }
 
@@ -174,21 +182,44 @@ Result<std::map<std::string, Schema::Table>> Schema::ReadTables() {
   return tables;
 }
 
-Status Schema::RequireFreeName(const std::string& table, std::string_view suffix) {
-  const std::string name = SqlNameOf(table).append(suffix);
-  KEEL_ASSIGN_OR_RETURN(const bool exists, Exists(name));
+Status Schema::RequireFreeNames(const std::string& table, const Table& record) {
+  const std::string name = SqlNameOf(table);
   KEEL_ASSIGN_OR_RETURN(
       const Postgres::Rows others,
       database_.Query("SELECT name FROM " + Qualify("keel_tables") +
-                          " WHERE name <> $1 AND sql_name IN ($2, $3) AND (is_fed OR has_retired)",
-                      {table, name, SqlNameOf(table)}));
+                          " WHERE name <> $1 AND (is_fed OR has_retired) AND (sql_name IN ($2, $3, "
+                          "$4) OR $2 IN (sql_name || '_retired', sql_name || '_all'))",
+                      {table, name, name + "_retired", name + "_all"}));
   if (!others.empty()) {
     return FailedPrecondition("the tables " + Quote(table) + " and " + Quote(others[0][0]) +
                               " would share a name in SQL: give one of them another --schema");
   }
-  if (!exists) return {};
-  return FailedPrecondition(Describe(name) + " exists, and was not made for the table " +
-                            Quote(table) + ": rename it, or choose another --schema");
+  Postgres::Texts needed;
+  if (!record.has_retired) needed = {name + "_retired", name + "_all"};
+  if (record.is_fed && !record.has_rows) needed.push_back(name);
+  for (const std::string& each : needed) {
+    KEEL_ASSIGN_OR_RETURN(const bool exists, Exists(each));
+    if (!exists) continue;
+    return FailedPrecondition(Describe(each) + " exists, and was not made for the table " +
+                              Quote(table) + ": rename it, or choose another --schema");
+  }
+  return {};
+}
+
+Status Schema::CreateTables(const std::string& table, Table record, bool with_rows) {
+  KEEL_RETURN_IF_ERROR(RequireFreeNames(table, record));
+  const std::string name = SqlNameOf(table);
+  if (with_rows && !std::exchange(record.has_rows, true)) {
+    KEEL_RETURN_IF_ERROR(database_.Execute("CREATE TABLE " + Qualify(name) + " (" +
+                                           kRowColumnTypes + ", PRIMARY KEY (id))"));
+  }
+  if (!std::exchange(record.has_retired, true)) {
+    KEEL_RETURN_IF_ERROR(database_.Execute(
+        "CREATE TABLE " + Qualify(name + "_retired") + " (" + kRowColumnTypes +
+        ", generation int NOT NULL DEFAULT 0, retired_at timestamptz NOT NULL DEFAULT now(), "
+        "PRIMARY KEY (id, revision, generation))"));
+  }
+  return Record(table, record);
 }
 
 Status Schema::Record(const std::string& table, const Table& record) {
@@ -203,9 +234,16 @@ Status Schema::Record(const std::string& table, const Table& record) {
   if (!record.has_retired) return {};
   const std::string retired = Qualify(name + "_retired");
   const std::string select = std::string("SELECT ") + kRowColumns;
-  std::string view = select + ", true AS is_retired FROM " + retired +
-                     " r WHERE NOT EXISTS (SELECT 1 FROM " + retired +
-                     " n WHERE n.id = r.id AND n.revision > r.revision)";
+  // A copy that is newer than the feed's rows would not fit the other tables yet.
+  const auto is_visible = [&](const std::string& row) {
+    if (!record.has_rows) return std::string("true");
+    return "(" + row + ".generation, " + row +
+           ".revision) <= (SELECT visible_generation, revision FROM " + Qualify("keel_feed") + ")";
+  };
+  std::string view = select + ", true AS is_retired FROM " + retired + " r WHERE " +
+                     is_visible("r") + " AND NOT EXISTS (SELECT 1 FROM " + retired +
+                     " n WHERE n.id = r.id AND " + is_visible("n") +
+                     " AND (n.generation, n.revision) > (r.generation, r.revision))";
   if (record.has_rows) {
     view += " AND NOT EXISTS (SELECT 1 FROM " + Qualify(name) + " t WHERE t.id = r.id) UNION ALL " +
             select + ", false FROM " + Qualify(name);

@@ -3,6 +3,9 @@
 // Its table keel_feed has one row, with the cluster's id and the feed's position; whoever changes
 // the schema locks that row. keel_tables records which SQL tables are ours, so that nothing is
 // ever written to a table of the user.
+//
+// Revisions can go back with a restore, so each accepted cluster begins a new *generation*. The
+// feed's tables stay in the old one until the next copy has set their lost rows aside.
 #pragma once
 
 #include <map>
@@ -33,6 +36,7 @@ class Schema {
   explicit Schema(const FlagValues& flags);
 
   [[nodiscard]] Postgres& database() { return database_; }
+  [[nodiscard]] const Postgres& database() const { return database_; }
   // Return the name of a SQL table of this schema, for a statement and for people.
   [[nodiscard]] std::string Qualify(std::string_view name) const;
   [[nodiscard]] std::string Describe(std::string_view name) const;
@@ -46,13 +50,17 @@ class Schema {
     Head head;
     std::optional<Position> position;
     std::string lag_seconds;
+    std::string generation;
     std::map<std::string, Table> tables;
   };
-  // The next four functions need a transaction. Open() comes first: it creates the schema if
+  [[nodiscard]] Result<bool> IsCreated() { return Exists("keel_feed"); }
+  // The other functions need a transaction. Open() comes first: it creates the schema if
   // necessary, and locks it. It fails if the schema belongs to another cluster.
   [[nodiscard]] Result<State> Open(const ReadHeadNow& read_head);
-  // Fails if the SQL table for `table`, with this suffix, cannot be created.
-  Status RequireFreeName(const std::string& table, std::string_view suffix);
+  // Fails if the SQL tables that the record lacks cannot be created.
+  Status RequireFreeNames(const std::string& table, const Table& record);
+  // Creates TABLE_retired and its view if they are missing, and `with_rows` also the feed's table.
+  Status CreateTables(const std::string& table, Table record, bool with_rows);
   // Saves the record, and defines the view TABLE_all to match it.
   Status Record(const std::string& table, const Table& record);
   // Also forgets the SQL tables that the user has dropped.

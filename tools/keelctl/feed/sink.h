@@ -12,6 +12,7 @@
 
 #include "base/result.h"
 #include "tools/keelctl/feed/position.h"
+#include "tools/keelctl/output/terminal.h"
 
 namespace keel::ctl::feed {
 
@@ -58,7 +59,8 @@ class Sink {
 };
 
 // `tables` must be sorted. The schema must outlive the sink.
-[[nodiscard]] std::unique_ptr<Sink> MakeSqlSink(Schema* schema, std::vector<std::string> tables);
+[[nodiscard]] std::unique_ptr<Sink> MakeSqlSink(Schema* schema, Terminal* terminal,
+                                                std::vector<std::string> tables);
 [[nodiscard]] std::unique_ptr<Sink> MakeLineSink(std::optional<Position> from,
                                                  std::vector<std::string> tables);
 

@@ -60,8 +60,9 @@ std::map<size_t, TableWrites> CollectWrites(const Step& step) {
 
 class SqlSink final : public Sink {
  public:
-  SqlSink(Schema* schema, std::vector<std::string> named)
+  SqlSink(Schema* schema, Terminal* terminal, std::vector<std::string> named)
       : schema_(*schema),
+        terminal_(*terminal),
         database_(schema->database()),
         named_(std::move(named)),
         feed_(schema->Qualify("keel_feed")),
@@ -97,16 +98,22 @@ class SqlSink final : public Sink {
     std::map<size_t, TableWrites> writes = CollectWrites(step);
     std::vector<std::span<SqlRow>> puts;
     for (auto& [table, rows] : writes) puts.emplace_back(rows.puts);
+    std::string set_aside_rows;
     database_.SetMeanwhile(meanwhile);
     const Status status = TransactWithRows(database_, puts, [&]() -> Status {
       KEEL_ASSIGN_OR_RETURN(const bool must_set_aside, MovePosition(step));
       if (step.begins_copy) return database_.Execute("DELETE FROM " + copy_);
       for (const auto& [table, rows] : writes)
         KEEL_RETURN_IF_ERROR(WriteRows(tables_[table], rows));
-      return position_.cursor && !step.to.cursor ? Publish(must_set_aside) : Status();
+      return position_.cursor && !step.to.cursor ? Publish(must_set_aside, &set_aside_rows)
+                                                 : Status();
     });
     database_.SetMeanwhile({});
     KEEL_RETURN_IF_ERROR(status);
+    if (!set_aside_rows.empty()) {
+      terminal_.Note("Rows that the new cluster lacks or has otherwise, and that are now in " +
+                     schema_.Describe("keel_set_aside") + ": " + set_aside_rows + ".");
+    }
     position_ = step.to;
     written_at_ = steady_clock::now();
     return {};
@@ -137,13 +144,21 @@ class SqlSink final : public Sink {
       if (std::exchange(known[name].is_fed, true)) continue;
       has_new_table = true;
       KEEL_RETURN_IF_ERROR(check(name, /*is_new=*/true));
-      KEEL_RETURN_IF_ERROR(schema_.RequireFreeName(name, ""));
+      KEEL_RETURN_IF_ERROR(schema_.RequireFreeNames(name, known[name]));
       KEEL_RETURN_IF_ERROR(schema_.Record(name, known[name]));
     }
     tables_.clear();
     for (const auto& [name, table] : known) {
       if (!table.is_fed) continue;
-      KEEL_RETURN_IF_ERROR(check(name, /*is_new=*/false));
+      const Status status = check(name, /*is_new=*/false);
+      if (keel::ErrorKindOf(status) == keel::ErrorKind::kDenied &&
+          std::ranges::count(named_, name) == 0) {
+        return FailedPrecondition(status.message() +
+                                  "; an earlier feed has named it, so let this user read it, or "
+                                  "drop its SQL table, or if it has none, delete its row in " +
+                                  schema_.Describe("keel_tables"));
+      }
+      KEEL_RETURN_IF_ERROR(status);
       tables_.push_back(name);
     }
     return has_new_table;
@@ -158,9 +173,10 @@ class SqlSink final : public Sink {
           std::chrono::ceil<std::chrono::milliseconds>(steady_clock::now() - *step.current_at);
       sql += ", current_at = now() - interval '" + std::to_string(lag.count()) + " milliseconds'";
     }
-    KEEL_ASSIGN_OR_RETURN(const Postgres::Rows moved,
-                          database_.Query(sql + " WHERE position = $2 RETURNING must_set_aside",
-                                          {step.to.ToString(), position_.ToString()}));
+    KEEL_ASSIGN_OR_RETURN(
+        const Postgres::Rows moved,
+        database_.Query(sql + " WHERE position = $2 RETURNING generation <> visible_generation",
+                        {step.to.ToString(), position_.ToString()}));
     if (moved.empty()) return AlreadyExists("another feed has moved the position");
     return moved[0][0] == "t";
   }
@@ -184,25 +200,30 @@ class SqlSink final : public Sink {
     return QueryWithRows(database_, put, rows.puts).status();
   }
 
-  Status Publish(bool must_set_aside) {
-    // The planner would otherwise take keel_copy for as empty as it was.
-    KEEL_RETURN_IF_ERROR(database_.Execute("ANALYZE " + copy_));
+  Status Publish(bool must_set_aside, std::string* set_aside_rows) {
+    // These joins cover whole tables, some of which grow during the statement. A planner that takes
+    // one for empty would choose a nested loop, and need quadratic time. Other engines may lack the
+    // setting.
+    KEEL_RETURN_IF_ERROR(
+        database_.Execute("ANALYZE " + copy_ +
+                          " (table_name, id); SELECT set_config(name, 'off', true) FROM "
+                          "pg_catalog.pg_settings WHERE name = 'enable_nestloop'"));
     KEEL_ASSIGN_OR_RETURN(auto known, schema_.ReadTables());
     for (const std::string& table : tables_) {
       Schema::Table& record = known[table];
-      if (!record.has_rows) {
-        KEEL_RETURN_IF_ERROR(schema_.RequireFreeName(table, ""));
-        KEEL_RETURN_IF_ERROR(database_.Execute("CREATE TABLE " + schema_.Qualify(SqlNameOf(table)) +
-                                               " (" + kRowColumnTypes + ", PRIMARY KEY (id))"));
-        record.is_fed = record.has_rows = true;
-        KEEL_RETURN_IF_ERROR(schema_.Record(table, record));
-      }
+      record.is_fed = true;
+      if (!record.has_rows)
+        KEEL_RETURN_IF_ERROR(schema_.CreateTables(table, record, /*with_rows=*/true));
       if (must_set_aside) KEEL_RETURN_IF_ERROR(SetAside(table));
       KEEL_RETURN_IF_ERROR(PublishTable(table));
     }
+    KEEL_ASSIGN_OR_RETURN(
+        const Postgres::Rows count,
+        database_.Query("SELECT count(*) FROM " + set_aside_ + " WHERE set_aside_at IS NULL"));
+    if (must_set_aside) *set_aside_rows = count[0][0];
     return database_.Execute("UPDATE " + set_aside_ +
                              " SET set_aside_at = now() WHERE set_aside_at IS NULL; DELETE FROM " +
-                             copy_ + "; UPDATE " + feed_ + " SET must_set_aside = false");
+                             copy_ + "; UPDATE " + feed_ + " SET visible_generation = generation");
   }
 
   // Returns the beginning of a condition that looks for a row c of the table in the copy.
@@ -231,6 +252,7 @@ class SqlSink final : public Sink {
   }
 
   Schema& schema_;
+  Terminal& terminal_;
   Postgres& database_;
   const std::vector<std::string> named_;
   const std::string feed_;
@@ -243,8 +265,9 @@ class SqlSink final : public Sink {
 
 }  // namespace
 
-std::unique_ptr<Sink> MakeSqlSink(Schema* schema, std::vector<std::string> tables) {
-  return std::make_unique<SqlSink>(schema, std::move(tables));
+std::unique_ptr<Sink> MakeSqlSink(Schema* schema, Terminal* terminal,
+                                  std::vector<std::string> tables) {
+  return std::make_unique<SqlSink>(schema, terminal, std::move(tables));
 }
 
 }  // namespace keel::ctl::feed

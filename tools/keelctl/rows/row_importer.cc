@@ -12,6 +12,7 @@
 #include "keel/types.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/printer.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -89,15 +90,30 @@ Status RowImporter::RefuseOtherFile() const {
       "twice: put only the missing rows into a file, or add --name NEW_NAME to import all as new");
 }
 
+// An empty table has no row that the import could add twice, so its receipts are void.
+Status RowImporter::DeleteVoidReceipts() {
+  api::TxnRequest request;
+  api::Compare& is_empty = *request.add_compare();
+  is_empty.set_key(options_.table + "/");
+  is_empty.set_range_end(PrefixEnd(is_empty.key()));
+  is_empty.set_target(api::Compare::COUNT);
+  is_empty.set_count(0);
+  pb::DeleteRangeRequest& receipts = *request.add_success()->mutable_request_delete_range();
+  receipts.set_key(std::string(kReceiptsPrefix) + options_.table + "/");
+  receipts.set_range_end(PrefixEnd(receipts.key()));
+  return Send(request);
+}
+
 // The first rows may have been refused, and corrected since, so each row may be the one.
 Status RowImporter::FindReceipt(std::span<const Entry> entries) {
   std::vector<std::string> keys;
   for (const Entry& entry : entries) keys.push_back(ReceiptKeyOf(entry.row));
-  const auto found = Read(keys);
+  const Status cleared = DeleteVoidReceipts();
+  const auto found = cleared.ok() ? Read(keys) : cleared;
   if (found.status().code() == Code::kPermissionDenied) {
-    return DescribeWithContext(found.status(),
-                               "to assign ids, the user must be allowed to read and write " +
-                                   std::string(kReceiptsPrefix) + options_.table + "/");
+    return DescribeWithContext(
+        found.status(), "to assign ids, the user must be allowed to read and write the table and " +
+                            std::string(kReceiptsPrefix) + options_.table + "/");
   }
   KEEL_RETURN_IF_ERROR(found.status());
   for (size_t i = 0; i < entries.size(); ++i) {

@@ -71,6 +71,7 @@ class RowImporter {
 
   [[nodiscard]] std::string ReceiptKeyOf(const FileRow& row) const;
   [[nodiscard]] Status RefuseOtherFile() const;
+  Status DeleteVoidReceipts();
   Status FindReceipt(std::span<const Entry> entries);
   Status Skip(Entry* entry);
 

@@ -21,6 +21,13 @@ Status RowReader::ReadHeader() {
   KEEL_ASSIGN_OR_RETURN(const std::optional<CsvRecord> header, ReadCsvRecord(&lines_));
   if (!header.has_value()) return InvalidArgument("the file is empty: CSV needs a header");
   if (!header->error.empty()) return InvalidArgument("line 1 is no header: " + header->error);
+  // Such files would become rows with nonsense for names.
+  const CsvCell& first = header->cells.at(0);
+  if (header->cells.size() == 1 && first.text.find_first_of(";\t") != std::string::npos)
+    return InvalidArgument(
+        "line 1 has semicolons or tabs, but no comma: save the file with commas");
+  if (!first.is_quoted && IsExactJson(first.text) && kv::JsonInteger(first.text).has_value())
+    return InvalidArgument("line 1 begins with a number, but must name the columns: add a header");
   std::set<std::string> names;
   size_t id_rank = 0;
   for (const CsvCell& cell : header->cells) {
@@ -28,6 +35,8 @@ Status RowReader::ReadHeader() {
       return InvalidArgument("line 1 must name the columns, but it has " + Quote(cell.text) +
                              " twice");
     }
+    if (!cell.is_quoted && cell.text.find('\r') != std::string::npos)
+      return InvalidArgument("the lines end with CR alone: save the file with LF or CRLF");
     if (cell.text == kTypesColumn) types_at_ = columns_.size();
     if (const size_t rank = RankColumn(cell.text); rank > id_rank) {
       id_rank = rank;

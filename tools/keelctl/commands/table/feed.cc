@@ -31,7 +31,8 @@ Result<std::unique_ptr<feed::Sink>> MakeFeedSink(const CommandContext& context,
   KEEL_RETURN_IF_ERROR(CheckFeedFlags(flags));
   const std::set<std::string> names(context.words().begin(), context.words().end());
   std::vector<std::string> tables(names.begin(), names.end());
-  if (flags.Text("to") != "-") return feed::MakeSqlSink(schema, std::move(tables));
+  if (flags.Text("to") != "-")
+    return feed::MakeSqlSink(schema, &context.terminal(), std::move(tables));
   std::optional<feed::Position> from;
   // A script can pass its stored position before it has one.
   if (!flags.Text("from").empty()) {

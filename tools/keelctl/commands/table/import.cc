@@ -140,6 +140,9 @@ ExitCode ReportImportedRows(CommandContext& context, const RowImporter& importer
   if (importer.has_continued() && counts.imported == 0)
     context.terminal().Note("To add the same rows once more, with new ids, add --name NEW_NAME.");
   if (counts.refused() == 0) return code;
+  if (counts.refused() == counts.read && context.words()[1] == "-" &&
+      !context.flags().IsSet("format"))
+    context.terminal().Note("Standard input is read as JSON lines. For CSV, add --format csv.");
   return context.Fail(
       ExitCode::kError,
       std::to_string(counts.refused()) + " of " + std::to_string(counts.read) +

@@ -29,9 +29,11 @@ using KeelRow = mvccpb::KeyValue;
 
 constexpr size_t kRetiredAtOnceMax = 100;
 
-// Returns a text that sorts like the instant. A date is its midnight, as in an index.
+// Returns a text that sorts like the instant. A date is its midnight, as in an index, and a
+// timestamp of SQL without a zone is in UTC.
 std::optional<std::string> ToInstant(const std::string& text) {
-  return kv::ToSortableTime(text.size() == sizeof("2026-01-01") - 1 ? text + "T00:00Z" : text);
+  if (std::optional<std::string> instant = kv::ToSortableTime(text)) return instant;
+  return kv::ToSortableTime(text + (text.size() == sizeof("2026-01-01") - 1 ? "T00:00Z" : "Z"));
 }
 
 // The value of --before.
@@ -53,6 +55,11 @@ Result<AgeBound> AgeBound::Parse(const std::string& text) {
   const size_t equals = text.find('=');
   const std::string value = equals == std::string::npos ? "" : text.substr(equals + 1);
   AgeBound bound{.field = text.substr(0, equals), .number = ParseNumber<int64_t>(value)};
+  if (value.ends_with('m') && ParseNumber<int64_t>(value.substr(0, value.size() - 1))) {
+    return InvalidArgument(
+        "invalid --before " + Quote(text) +
+        ": m could mean months or minutes, so write days such as 90d, or seconds such as 60s");
+  }
   std::optional<std::string> instant = ToInstant(value);
   if (const Result<uint64_t> age_us = ParseDurationUs(value); age_us.ok()) {
     const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -73,12 +80,15 @@ std::optional<bool> AgeBound::IsOld(const KeelRow& row) const {
   if (!fields.ok()) return std::nullopt;
   const std::string_view json = fields->Get(field);
   const std::optional<int64_t> integer = kv::JsonInteger(json);
+  // Programs write 0, or the zero time of Go or C++, for a time that is not set yet.
+  if (integer == 0) return std::nullopt;
   if (number.has_value()) return integer ? std::optional(*integer < *number) : std::nullopt;
   // Only 13 digits are milliseconds. Seconds would all seem to be in 1970, and be retired.
   const bool is_ms = integer >= 1'000'000'000'000 && integer <= 9'999'999'999'999;
   const std::optional<std::string> time = ToInstant(
       is_ms ? FormatTimestamp(static_cast<uint64_t>(*integer)) : kv::JsonString(json).value_or(""));
-  return time ? std::optional(*time < instant) : std::nullopt;
+  if (!time.has_value() || time == "0001-01-01" || time == "1970-01-01") return std::nullopt;
+  return *time < instant;
 }
 
 bool Expires(const KeelRow& row) { return row.lease() != 0 || row.expires_at_ms() != 0; }
@@ -107,7 +117,10 @@ class Retirement {
   Status Move();
 
   [[nodiscard]] const Counts& counts() const { return counts_; }
-  [[nodiscard]] std::string target() const { return schema_.Describe(retired_); }
+  [[nodiscard]] bool is_fed() const { return is_fed_; }
+  [[nodiscard]] std::string target() const {
+    return schema_.Describe(retired_) + " in " + schema_.database().description();
+  }
 
  private:
   // Returns those rows of which PostgreSQL has committed an equal copy.
@@ -121,6 +134,8 @@ class Retirement {
   feed::Schema schema_;
   feed::PageReader pages_;
   std::string cluster_;
+  std::string generation_;
+  bool is_fed_ = false;
   Counts counts_;
   // The old rows lie between these key parts, so the move need not read the newer ones again.
   std::string first_;
@@ -128,20 +143,19 @@ class Retirement {
 };
 
 Status Retirement::OpenSchema(bool creates) {
+  // A run that moves nothing must not claim a new schema for this cluster.
+  KEEL_ASSIGN_OR_RETURN(const bool is_created, schema_.IsCreated());
+  if (!is_created && !creates) return {};
   return schema_.database().Transact([&]() -> Status {
     KEEL_ASSIGN_OR_RETURN(feed::Schema::State state,
                           schema_.Open([&] { return feed::ReadHead(context_.calls(), table_); }));
     cluster_ = state.head.cluster;
-    feed::Schema::Table& record = state.tables[table_];
+    generation_ = state.generation;
+    const feed::Schema::Table& record = state.tables[table_];
+    is_fed_ = record.is_fed;
     if (record.has_retired) return {};
-    KEEL_RETURN_IF_ERROR(schema_.RequireFreeName(table_, "_retired"));
-    KEEL_RETURN_IF_ERROR(schema_.RequireFreeName(table_, "_all"));
-    if (!creates) return {};
-    KEEL_RETURN_IF_ERROR(schema_.database().Execute(
-        "CREATE TABLE " + schema_.Qualify(retired_) + " (" + feed::kRowColumnTypes +
-        ", retired_at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (id, revision))"));
-    record.has_retired = true;
-    return schema_.Record(table_, record);
+    return creates ? schema_.CreateTables(table_, record, /*with_rows=*/false)
+                   : schema_.RequireFreeNames(table_, record);
   });
 }
 
@@ -167,6 +181,11 @@ Status Retirement::Count() {
 }
 
 Status Retirement::Move() {
+  // Rows that cannot be deleted must not be copied. This deletes the row only if it does not exist.
+  KeelRow absent;
+  absent.set_key(first_);
+  KEEL_RETURN_IF_ERROR(Delete({&absent, 1}));
+  counts_.moved = counts_.changed = 0;
   KEEL_RETURN_IF_ERROR(OpenSchema(/*creates=*/true));
   Progress progress(&context_.terminal(),
                     {.what = "retired", .write = HumanCount, .total = counts_.old});
@@ -196,10 +215,10 @@ Result<std::vector<KeelRow>> Retirement::Copy(std::vector<KeelRow> rows) {
   }
   feed::Postgres& database = schema_.database();
   const std::string target = schema_.Qualify(retired_);
-  const std::string insert = "INSERT INTO " + target + " (" + feed::kRowColumns + ") SELECT " +
-                             feed::kRowColumns + " FROM " + feed::kNewRows +
-                             " ON CONFLICT (id, revision) DO NOTHING";
-  // After --force-new-cluster, another row may have had the same id and revision.
+  const std::string insert = "INSERT INTO " + target + " (generation, " + feed::kRowColumns +
+                             ") SELECT " + generation_ + ", " + feed::kRowColumns + " FROM " +
+                             feed::kNewRows + " ON CONFLICT DO NOTHING";
+  // If the cluster has gone back unnoticed, another row may have had the same id and revision.
   const std::string verify = std::string("SELECT n.id FROM ") + feed::kNewRows + " JOIN " + target +
                              " r ON r.id = n.id AND r.revision = n.revision AND r.data IS NOT "
                              "DISTINCT FROM n.data AND r.unparsed IS NOT DISTINCT FROM n.unparsed";
@@ -265,9 +284,8 @@ Status CheckRetirable(CommandContext& context) {
 std::optional<ExitCode> ConfirmRetirement(CommandContext& context, const Retirement& retirement,
                                           const AgeBound& bound) {
   const Retirement::Counts& counts = retirement.counts();
-  const std::string wanted = bound.number.has_value()
-                                 ? "an integer"
-                                 : "a date, a time with its zone, or milliseconds since 1970";
+  const std::string wanted =
+      bound.number.has_value() ? "an integer" : "a date, a time, or milliseconds since 1970";
   if (counts.all > 0 && counts.incomparable == counts.all) {
     return context.Fail(ExitCode::kError, "no row has " + wanted + " in the top-level field " +
                                               Quote(bound.field) + ": see keelctl table query " +
@@ -283,6 +301,10 @@ std::optional<ExitCode> ConfirmRetirement(CommandContext& context, const Retirem
   if (counts.expiring > 0) {
     terminal.Note("Old rows that stay because they have a TTL or a lease: " +
                   std::to_string(counts.expiring) + ".");
+  }
+  if (counts.old > 0 && !retirement.is_fed()) {
+    terminal.Note(
+        "No feed writes this table to that schema. If you have one, check --to and --schema.");
   }
   if (counts.old == 0 || context.flags().Switch("yes")) return std::nullopt;
   terminal.Note(
@@ -348,7 +370,7 @@ constexpr std::string_view kTableRetireDetails =
     "Copies the rows whose field is before the time into the SQL table TABLE_retired, and then\n"
     "deletes them from Keel, unless they have changed. The view TABLE_all shows them together\n"
     "with the rows of `keelctl feed`. You can interrupt the command, and run it from a timer.\n"
-    "The field must hold a date, a time with its zone, or milliseconds since 1970. For any other\n"
+    "The field must hold a date, a time, or milliseconds since 1970. For any other\n"
     "integers, give an integer as the time.\n"
     "PostgreSQL then has the only copy, so it needs backups of its own. Unique indexes forget\n"
     "retired rows, so new rows can take their values.\n"
@@ -357,7 +379,7 @@ constexpr std::string_view kTableRetireDetails =
     "  keelctl table retire orders --before created=90d --to postgresql:///reports\n";
 
 const Registration kTableRetireCommand(
-    heading::kTables, 13,
+    heading::kTables, 14,
     {{"table retire", "<name> --before <field>=<time> --to <database> [options]",
       "Moves old rows to PostgreSQL", RunTableRetire, kTableRetireDetails, kTableRetireFlags}});
 

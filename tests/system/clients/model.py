@@ -80,6 +80,9 @@ class Model:
         return getattr(self, "_" + step["do"])(**{name: value for name, value in step.items() if name != "do"})
 
     def _put(self, key, value):
+        table, _, row_id = key.rpartition("/")
+        if len(row_id) == 20 and row_id.isdigit():  # The counter of a table follows the numbers of all its rows.
+            self.sql("INSERT INTO counters VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET last = max(last, excluded.last)", table, int(row_id))
         self._delete(key)
         self.sql("INSERT INTO store VALUES (?, ?)", key, value)
 
@@ -107,15 +110,8 @@ class Model:
         row_id = str(self.resolve(row_id))
         return f"{table}/{row_id.zfill(20) if row_id.isdigit() else row_id}"
 
-    def _take_number(self, table):
-        last = self.first("SELECT last FROM counters WHERE name = ?", table)
-        if last is None or self._get(self.key_of(table, last + 1)):
-            last = int(self.first("SELECT max(substr(key, -20)) FROM store WHERE key GLOB ?", table + "/0*") or 0)
-        self.sql("REPLACE INTO counters VALUES (?, ?)", table, last + 1)
-        return last + 1
-
     def _insert(self, table, row, id=None):  # pylint: disable=redefined-builtin
-        number = self._take_number(table) if id is None else None
+        number = (self.first("SELECT last FROM counters WHERE name = ?", table) or 0) + 1 if id is None else None
         key = self.key_of(table, number or id)
         if self._get(key):
             raise Refusal(ID_IS_TAKEN)

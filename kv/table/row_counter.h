@@ -13,8 +13,9 @@
 
 namespace keel::kv {
 
-// The counter does not follow higher ids. Otherwise one row could use up all numbers.
-inline constexpr uint64_t kFollowedNumberMax = 9'000'000'000'000'000'000;
+// The counter does not follow higher ids. Otherwise one row could use up all numbers, or move them
+// beyond 2^53, where JavaScript rounds them.
+inline constexpr uint64_t kFollowedNumberMax = 8'000'000'000'000'000;
 
 // Returns the highest number of a row above `after` and up to `through`, or 0. It reads a bounded
 // number of keys.

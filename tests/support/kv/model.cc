@@ -487,10 +487,6 @@ std::optional<KeyValue> Model::Replaced(const Event& event) const {
   return std::nullopt;
 }
 
-bool Model::IsKept(const KeyRange& keys) const {
-  return is_kept_ && keys.begin.starts_with("a") && !keys.IsOpen() && keys.end <= "b";
-}
-
 std::optional<KeyValue> Model::Before(const std::string& key, Revision revision) const {
   auto at = history_.upper_bound(revision.Prev());
   if (revision.Prev() < compacted_ || at == history_.begin()) return std::nullopt;

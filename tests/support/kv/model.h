@@ -36,7 +36,9 @@ class Model {
   [[nodiscard]] std::optional<KeyValue> Before(const std::string& key, Revision revision) const;
   // Returns the previous value of an event, even if it is compacted.
   [[nodiscard]] std::optional<KeyValue> Replaced(const Event& event) const;
-  [[nodiscard]] bool IsKept(const KeyRange& keys) const;
+  [[nodiscard]] bool IsKept(const KeyRange& keys) const {
+    return is_kept_ && keys.begin.starts_with("a") && !keys.IsOpen() && keys.end <= "b";
+  }
 
  private:
   // A revision that is being built.

@@ -325,6 +325,15 @@ def test_mistakes_are_refused_and_touch_no_table_of_the_user(cluster, postgres):
     assert postgres.value("SELECT * FROM public.orders") == "mine"
 
 
+@pytest.mark.slow
+def test_a_feed_that_has_never_reached_a_side_gives_up(cluster, postgres):
+    create(cluster, "orders")
+    with running(cluster, "feed", "orders", "--to=postgresql://127.0.0.1:1/db") as without_postgres, \
+            running(cluster, "feed", "orders", "--to", postgres.url, "--endpoints=127.0.0.1:1", "--command-timeout=1s") as without_keel:
+        for feed in without_postgres, without_keel:
+            assert wait_for_end(feed, 120) and "Trying again" in feed.said()
+
+
 def read_lines(cluster, *arguments):
     result = feed_once(cluster, "-", "orders", "users", *arguments)
     assert result.returncode == 0, result.stderr

@@ -6,6 +6,7 @@ import json
 import pathlib
 import random
 import re
+import signal
 import string
 
 import pytest
@@ -196,6 +197,32 @@ def test_an_absent_member_is_named_and_a_learner_is_purged(cluster):
     cluster.wait_healthy([absent])
     assert purge(cluster) == (["n1", "n2", "n3", "n4"], {})
     assert erased.find(cluster.directory) == set()
+
+
+@pytest.mark.slow
+@pytest.mark.cluster(nodes=3)
+def test_a_member_that_joins_during_the_purge_is_purged_too(cluster):
+    erased = Words(16)
+    add_and_delete(cluster, erased)
+    with cluster.start_client(KEELCTL, *PATIENT_CLIENT, "purge", "--yes") as process:
+        assert any("purging member" in line for line in process.stdout)
+        process.send_signal(signal.SIGSTOP)
+        try:
+            learner = cluster.new_member("n4")
+            learner.join(cluster.add(learner, "--learner"))
+            wait_for("the learner has the data", lambda: erased.find(learner.data_dir) == erased.all)
+            wait_for("the learner has started", lambda: learner.client_url in run(cluster, "member", "list", endpoints=cluster.members[:3]))
+        finally:
+            process.send_signal(signal.SIGCONT)
+        output = process.stdout.read()
+    assert process.returncode == 0 and erased.find(cluster.directory) == set(), output
+
+
+@pytest.mark.slow
+def test_a_failed_index_is_named_because_it_names_rows(cluster):
+    put_all(cluster, [(f"users/{name}", '{"email": "a"}') for name in ("ann", "bob")])
+    assert "users/ann" in keelctl(cluster, "table", "create", "users", "--unique", "email").stderr
+    assert list(purge(cluster)[1]) == [("index", "users")]
 
 
 @pytest.mark.slow

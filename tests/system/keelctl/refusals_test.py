@@ -63,6 +63,8 @@ COMMANDS = {
     **{f"table {verb}": ("orders", ()) for verb in ("create", "list", "query", "verify")}, "table drop": ("orders --yes", ()),
     **{f"table {verb}": ("orders 1", ()) for verb in ("get", "delete")},
     "table export": ("orders", ()), "table import": ("orders {folder}/keys.jsonl", ()),
+    "table retire": (f"orders --before=at=1d --to=postgresql://{NOBODY}/db --yes", ()), "purge": ("--yes", ()),
+    "feed": ("orders", ()),  # with --to, it waits for both sides; tests/system/feed tests that it gives up
     "table insert": ("orders {{}}", ()), "table update": ("orders 1 status=paid", ()), "queue enqueue": ("mails 1", ()),
     **{f"queue {verb}": ("mails", ()) for verb in ("create", "list", "dead")}, "queue retry": ("mails 1", ()), "queue drop": ("mails --yes", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "api/etcdserverpb/auth.pb.h"
 #include "api/keel/admin.pb.h"
 #include "api/keel/history.pb.h"
+#include "api/keel/tables.pb.h"
 #include "base/numbers.h"
 #include "base/text.h"
 #include "base/timestamp.h"
@@ -148,6 +150,38 @@ void PurgeMembers(CommandContext& context, Survey survey, uint64_t index, PurgeR
   }
 }
 
+// A member that joins meanwhile gets the old log from the leader, so the list is read until it has
+// no new one. Returns the number of members.
+Result<size_t> PurgeAllMembers(CommandContext& context, uint64_t index, PurgeReport* report) {
+  std::set<uint64_t> seen;
+  while (true) {
+    KEEL_ASSIGN_OR_RETURN(Survey survey, CollectSurvey(context.calls()));
+    if (!survey.has_list) return Unavailable("cannot list the members: run `keelctl purge` again");
+    std::erase_if(survey.members,
+                  [&](const auto& each) { return !seen.insert(each.member.id()).second; });
+    if (survey.members.empty()) return seen.size();
+    PurgeMembers(context, std::move(survey), index, report);
+    if (interrupt::StopRequested()) return seen.size();
+  }
+}
+
+// The definition of such an index has the keys of the rows at which it has stopped.
+Status FindUnfinishedIndexes(Calls& calls, std::vector<Holder>* holders) {
+  KEEL_ASSIGN_OR_RETURN(
+      const auto list,
+      calls.Any<api::TablesResponse>(method::kListTables, api::ListTablesRequest(), kPurgeRead));
+  for (const api::Table& table : list.tables()) {
+    if (std::ranges::count(table.indexes(), api::Index::READY, &api::Index::state) ==
+        table.indexes_size())
+      continue;
+    holders->push_back(
+        {"index", table.name(),
+         "a failed or unfinished index of " + Quote(table.name()) +
+             ", which may name deleted rows. Drop or complete it, and purge again."});
+  }
+  return {};
+}
+
 Status FindKeptHistories(Calls& calls, std::vector<Holder>* holders) {
   KEEL_ASSIGN_OR_RETURN(
       const auto kept,
@@ -164,9 +198,10 @@ Status FindKeptHistories(Calls& calls, std::vector<Holder>* holders) {
 // A standby is only a client of its source, so the source knows no more of it than its login.
 Status FindStandbys(Calls& calls, const Survey& survey, std::vector<Holder>* holders) {
   if (survey.HasMetric("keel_standby")) {
-    holders->push_back({"source", "",
-                        "the source of this standby. Unless you have purged it already, do that, "
-                        "and then purge the standby again."});
+    holders->push_back(
+        {"source", "",
+         "the source of this standby. Purge that first. Then wait until the standby has copied the "
+         "revision of that purge, and purge it again, or the names of deleted keys can stay."});
   }
   KEEL_ASSIGN_OR_RETURN(const auto list,
                         calls.Any<pb::AuthUserListResponse>(method::kUserList,
@@ -255,7 +290,7 @@ ExitCode RunPurge(CommandContext& context) {
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
   Calls& calls = context.calls();
-  Result<Survey> survey = CollectSurvey(calls);
+  const Result<Survey> survey = CollectSurvey(calls);
   if (!survey.ok()) return context.Fail(survey.status());
   std::vector<Holder> copies;
   Status found = FindStandbys(calls, *survey, &copies);
@@ -273,20 +308,18 @@ ExitCode RunPurge(CommandContext& context) {
   const auto history = calls.Any<api::PurgeHistoryResponse>(
       method::kPurgeHistory, api::PurgeHistoryRequest(), {.timeout_us = 0, .is_idempotent = true});
   if (!history.ok()) return context.Fail(history.status());
-  // A member that has joined meanwhile may have copied the history.
-  survey = CollectSurvey(calls);
-  if (!survey.ok()) return context.Fail(survey.status());
-  if (!survey->has_list)
-    return context.Fail(ExitCode::kError, "cannot list the members: run `keelctl purge` again");
+  found = FindUnfinishedIndexes(calls, &copies);
+  if (!found.ok()) return context.Fail(found);
   PurgeReport report{.revision = history->revision()};
-  PurgeMembers(context, *survey, history->index(), &report);
+  const Result<size_t> members = PurgeAllMembers(context, history->index(), &report);
+  if (!members.ok()) return context.Fail(members.status());
   report.holders.insert(report.holders.end(), copies.begin(), copies.end());
   const ExitCode printed = PrintPurgeReport(context, report);
-  const size_t left = survey->members.size() - report.purged.size();
+  const size_t left = *members - report.purged.size();
   if (left == 0) return printed;
   return context.Fail(interrupt::StopRequested() ? ExitCode::kInterrupted : ExitCode::kError,
-                      std::to_string(left) + " of " + std::to_string(survey->members.size()) +
-                          " members still " + (left == 1 ? "has" : "have") + " deleted data");
+                      std::to_string(left) + " of " + std::to_string(*members) + " members still " +
+                          (left == 1 ? "has" : "have") + " deleted data");
 }
 
 constexpr Flag kPurgeFlags[] = {

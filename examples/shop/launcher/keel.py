@@ -107,9 +107,9 @@ class Cluster:
 
     def _create_user(self, name):
         commands = [("role", "add", name), ("user", "add", name, "--no-password"), ("user", "grant-role", name, name)]
-        grants = [(access, prefix) for access, prefixes in PERMISSIONS.get(name, {}).items() for prefix in prefixes]
-        if name not in ("root", "reports"):
-            grants += [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{name}/")]
+        grants = [] if name in ("root", "reports") else [("read", "services/"), ("read", "tokens/"), ("readwrite", f"services/{name}/")]
+        # These come last, because a grant replaces an earlier one for the same prefix.
+        grants += [(access, prefix) for access, prefixes in PERMISSIONS.get(name, {}).items() for prefix in prefixes]
         commands += [("role", "grant-permission", name, access, prefix, "--prefix") for access, prefix in grants]
         for command in commands:
             wait_for(f"keelctl {' '.join(command)} succeeds", lambda command=command: self._create(command))

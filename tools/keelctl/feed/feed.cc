@@ -74,6 +74,9 @@ Status Feed::AwaitOtherFeed() {
 
 Status Feed::Follow() {
   const ReadHeadNow read_head = [&] { return ReadHead(calls_, options_.first_table); };
+  // Resume reads under the sink's lock, so a feed that is cut off from Keel would delay a second
+  // one.
+  KEEL_RETURN_IF_ERROR(read_head().status());
   KEEL_ASSIGN_OR_RETURN(Sink::Start start, sink_.Resume(read_head, options_.check_table));
   tables_ = std::move(start.tables);
   position_ = std::move(start.position);

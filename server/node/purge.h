@@ -1,8 +1,8 @@
 // Replaces all files of this member's log and store by new ones, so that no byte of the data stays
 // that was deleted and compacted before. docs/design/purge.md has the design.
 //
-// Nothing of a purge is stored: after a crash, the next request begins it again. MemberStorage owns
-// the object, and it belongs to the node role.
+// The member keeps the progress only in memory. After a crash, it starts over when keelctl sends
+// the next request. MemberStorage owns this object, and only the node thread uses it.
 #pragma once
 
 #include <cstdint>

@@ -12,7 +12,7 @@ namespace keel::ctl::feed {
 
 class MetricsServer {
  public:
-  // Both must outlive this object.
+  // The caller must keep `calls` and `feed` alive until it has destroyed this server.
   MetricsServer(Calls* calls, const Feed* feed);
   ~MetricsServer();
 

@@ -61,7 +61,7 @@ inline constexpr auto kSettings = [] {
       {Setting::kQuotaBytes, "quota-backend-bytes", kBytes, kEtcd, "0", 1 << 20},
       // With less, a login or a session might not fit.
       {Setting::kMaxRequestBytes, "max-request-bytes", kBytes, kEtcd, "1572864", 4 << 10, 16 << 20},
-      {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "1024", 1},
+      {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "4096", 1},
       {Setting::kMaxTxnOps, "max-txn-ops", kCount, kEtcd, "128", 1},
       {Setting::kMaxTxnReadBytes, "max-txn-read-bytes", kBytes, kFirst, "67108864", 1},
       {Setting::kMaxSessionBytes, "max-session-bytes", kBytes, kNone, "67108864", 1 << 20},

@@ -36,7 +36,7 @@ constexpr size_t kDroppedIndexesMax = 64;
 constexpr size_t kIndexFieldsMax = 3;
 constexpr size_t kFieldNameBytesMax = 128;
 constexpr size_t kIndexedStringBytesMax = 512;
-// With its prefix, an entry then has less than 1 KiB, the default of max-key-bytes.
+// With its prefix, an entry then has less than 1 KiB, because long keys cost memory.
 constexpr size_t kEntryBytesMax = 960;
 constexpr uint64_t kQueueSettingMax = 3'600'000;
 

@@ -232,7 +232,7 @@ DEFINE_bool(read_only, false,
 DEFINE_uint64(max_request_bytes, 1'572'864,
               "Requests: Largest request in bytes, from 1 to 16777216 (16 MiB).");
 DEFINE_validator(max_request_bytes, IsPositive);
-DEFINE_uint64(max_key_bytes, 1024,
+DEFINE_uint64(max_key_bytes, 4096,
               "Requests: Longest key that clients may write, at least 1; only a first value: see "
               "keelctl settings.");
 DEFINE_validator(max_key_bytes, IsPositive);

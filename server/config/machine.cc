@@ -59,10 +59,10 @@ std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controll
 }
 
 // LevelDB keeps the index of each open SSTable in memory, with up to one key for each block of
-// 4 KiB. The count is for ordinary keys. In the worst case, escaping doubles a key of 1 KiB and
-// Snappy shrinks a block 21 times, so an index has ten times the size of its file. Even with the
-// smallest and fewest files that LevelDB allows, a member of 256 MiB would then need blocks of
-// 84 KiB, and every read would pay for them. So blocks and files do not depend on the memory.
+// 4 KiB. The count is for ordinary keys. In the worst case, each block has one key of 4 KiB, and
+// Snappy shrinks it 21 times, so an index has twenty times the size of its file. Even with the
+// smallest and fewest files that LevelDB allows, a member of 256 MiB would then need huge blocks,
+// and every read would pay for them. So blocks and files do not depend on the memory.
 uint64_t CountOpenSSTables(const server_api::MemoryShares& memory, uint64_t files) {
   constexpr uint64_t kIndexAndFilterBytes = uint64_t{320} << 10;  // of a file of 4 MiB
   // LevelDB accepts no limit outside this range.

@@ -29,7 +29,7 @@ class Tracer;
 struct ServiceOptions {
   // A setting of the cluster replaces each of these four: see ApiContext::limits().
   size_t max_request_bytes = size_t{3} << 19;  // 1.5 MiB, the default of --max-request-bytes
-  size_t max_key_bytes = 1'024;                // the default of --max-key-bytes
+  size_t max_key_bytes = 4'096;                // the default of --max-key-bytes
   size_t max_txn_ops = 128;                    // the default of --max-txn-ops
   // The full budget of a command (kv::Command), and the largest reply of a read-only transaction.
   uint64_t max_txn_read_bytes = uint64_t{64} << 20;

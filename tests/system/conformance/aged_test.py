@@ -204,12 +204,12 @@ class Program:
         self.steps += 1
         self.advance(STEP_S)
         self.note("the renewals", self.renew())
-        hot = rpc.PutRequest(key=b"hot/".ljust(1024, b"k"), value=b"%d" % self.steps)
+        hot = rpc.PutRequest(key=b"hot/".ljust(4096, b"k"), value=b"%d" % self.steps)
         puts = [kv.Put.future(hot, CALL_TIMEOUT_S, self.token) for _ in range(20)]
         self.note("the puts of a hot key", sorted(put.result().header.revision for put in puts))
         self.call(self.client.lease.LeaseGrant, rpc.LeaseGrantRequest(ID=lease, TTL=3600))
         writes = [rpc.PutRequest(key=b"hot/%d" % number, value=self.choose.randbytes(number * 8)) for number in range(50)]
-        writes += [rpc.PutRequest(key=(b"short/%d/%d/" % (self.steps, number)).ljust(self.choose.randint(1, 1024), b"k"), lease=lease)
+        writes += [rpc.PutRequest(key=(b"short/%d/%d/" % (self.steps, number)).ljust(self.choose.randint(1, 4096), b"k"), lease=lease)
                    for number in range(50)]
         self.call(kv.Txn, rpc.TxnRequest(success=[rpc.RequestOp(request_put=put) for put in writes]))
         self.call(self.client.lease.LeaseRevoke, rpc.LeaseRevokeRequest(ID=lease - 1))

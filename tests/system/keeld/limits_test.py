@@ -101,17 +101,17 @@ def writes_of(key):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_no_request_writes_a_key_above_1_kib(cluster):
+def test_no_request_writes_a_key_above_4_kib(cluster):
     def post(path, request):
         urllib.request.urlopen(f"{cluster.members[0].client_url}/v3/{path}", json.dumps(request).encode(), TIMEOUT_S).close()
     post("lease/grant", {"ID": 1, "TTL": 3600})
     cluster.members[0].call("/keel.api.Tables/Create", field(1, b"t"))
-    for write in writes_of(b"k" * 1_025):
+    for write in writes_of(b"k" * 4_097):
         with pytest.raises(urllib.error.HTTPError) as refused:
             post(*write)
         assert json.load(refused.value)["message"] == (
-            "etcdserver: key is too long: it has 1025 bytes, and the limit is 1024: shorten it, or raise the setting max-key-bytes")
-    for write in writes_of(b"k" * 1_024):
+            "etcdserver: key is too long: it has 4097 bytes, and the limit is 4096: shorten it, or raise the setting max-key-bytes")
+    for write in writes_of(b"k" * 4_096):
         post(*write)
 
 

@@ -225,13 +225,13 @@ def test_a_running_etcd_is_migrated_through_interruptions(keel):
 @pytest.mark.cluster(nodes=1)
 def test_a_migration_names_long_keys_before_it_begins_and_copies_them(keel):
     with make_cluster(ETCD, nodes=1) as etcd:
-        keys = [b"fits".ljust(1_024, b"-"), b"long".ljust(1_025, b"-"), b"longest".ljust(3_000, b"-")]
+        keys = [b"fits".ljust(4_096, b"-"), b"long".ljust(4_097, b"-"), b"longest".ljust(9_000, b"-")]
         for key in keys:
             Client(etcd.members[0]).put(key)
         for flag in ("--dry-run", "--switch"):
             notes = keel.run_client(KEELCTL, "migrate", f"--from={endpoints(etcd)}", f"--work-dir={keel.directory}/work", flag,
                                     timeout_s=COMMAND_S).stderr
-            assert all(part in notes for part in ("2 in all", "settings set max-key-bytes 3000", '"long--', '"longest--')), notes
+            assert all(part in notes for part in ("2 in all", "settings set max-key-bytes 9000", '"long--', '"longest--')), notes
             assert "fits" not in notes
     assert [Client(keel.members[0]).call("Range", key=key).count for key in keys] == [1, 1, 1]
 

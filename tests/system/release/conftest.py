@@ -1,4 +1,4 @@
-"""These tests need root, and the files that `./run release` has made."""
+"""These tests need root, and most need the files that `./run release` has made."""
 
 import os
 

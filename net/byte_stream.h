@@ -69,6 +69,8 @@ class ByteStream {
   [[nodiscard]] virtual std::string_view peer() const = 0;
   // Returns the verified certificate of the other end, or null.
   [[nodiscard]] virtual const tls::PeerCertificate* certificate() const { return nullptr; }
+  // Returns the application protocol that both ends have chosen by ALPN, or an empty text.
+  [[nodiscard]] virtual std::string_view protocol() const { return {}; }
 };
 
 }  // namespace keel::net

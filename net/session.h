@@ -53,9 +53,8 @@ class Session {
   [[nodiscard]] virtual bool WantsInput() const { return true; }
   // Returns the number of frames that caused work without a useful result, such as stream resets.
   [[nodiscard]] virtual uint64_t wasteful_frames() const { return 0; }
+  // Returns the number of requests whose header has arrived, and that have not ended.
   [[nodiscard]] virtual size_t open_streams() const { return 0; }
-  // Returns when the latest request began, kNever while one is open, and 0 before the first.
-  [[nodiscard]] virtual uint64_t used_us() const { return 0; }
   virtual void OnTime(uint64_t now_us) = 0;
   [[nodiscard]] virtual uint64_t NextWakeUs() const = 0;
 

@@ -46,6 +46,18 @@ Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   return StatusOf(ApiError::kForeignOrigin);
 }
 
+// A client that has shown a certificate would not understand why it has no user.
+Status ExplainMissingUser(Status failure, const PeerIdentity& peer) {
+  const bool is_nameless = peer.certificate_name.empty() && !peer.certificate_key.empty();
+  if (!is_nameless || !HasReason(failure, ApiError::kUserEmpty)) return failure;
+  ErrorDetails details = DetailsOf(failure);
+  details.explanation.clear();
+  return WithDetails(StatusOf(ApiError::kUserEmpty,
+                              ": the client certificate names no user, as over HTTP/1.1, where it "
+                              "may belong to a proxy: log in with a user and a password"),
+                     std::move(details));
+}
+
 }  // namespace
 
 // ---- calls ----
@@ -297,6 +309,8 @@ class HttpGateway::Core final : private CallSink {
   void Finish(CallId id, Ending ending) override {
     GatewayCall* const call = Find(id);
     if (call == nullptr) return;
+    if (call->route.is_connect && !ending.status.ok())
+      ending.status = ExplainMissingUser(std::move(ending.status), call->peer);
     const Status& status = ending.status;
     const bool has_message = ending.has_message && status.ok();
     if (has_message && call->counts != nullptr) {

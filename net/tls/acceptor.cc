@@ -43,8 +43,8 @@ class Acceptor::Pending final : private StreamOwner {
   ~Pending() override { --*acceptor_->handshakes_; }
 
   [[nodiscard]] uint64_t give_up_us() const { return give_up_us_; }
-  void GiveUp(const std::string& why) {
-    if (!has_failed_) acceptor_->Fail(peer_, DeadlineExceeded(why));
+  void GiveUp(const Status& why) {
+    if (!has_failed_) acceptor_->Fail(peer_, why);
   }
 
  private:
@@ -123,7 +123,8 @@ Acceptor::~Acceptor() { executor_->Cancel(timer_); }
 
 void Acceptor::Accept(std::unique_ptr<ByteStream> stream, std::shared_ptr<const void> ticket) {
   if (*handshakes_ >= options_.handshakes_max && !pending_.empty()) {
-    pending_.begin()->second->GiveUp("too many clients have not finished their TLS handshake");
+    pending_.begin()->second->GiveUp(
+        ResourceExhausted("too many clients have not finished their TLS handshake"));
     pending_.erase(pending_.begin());
   }
   const uint64_t number = next_number_++;
@@ -153,7 +154,8 @@ void Acceptor::Arm() {
 void Acceptor::OnTimer() {
   timer_ = {};
   while (!pending_.empty() && pending_.begin()->second->give_up_us() <= clock_->MonotonicUs()) {
-    pending_.begin()->second->GiveUp("the client did not finish its TLS handshake in time");
+    pending_.begin()->second->GiveUp(
+        Cancelled("the client did not finish its TLS handshake in time"));
     pending_.erase(pending_.begin());
   }
   Arm();

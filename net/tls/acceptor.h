@@ -34,7 +34,7 @@ struct AcceptorOptions {
   // If not null, counts the handshakes of several acceptors, which then share the limit.
   std::atomic<size_t>* shared_handshakes = nullptr;
   uint64_t timeout_us = 10'000'000;
-  // May be empty.
+  // May be empty. The code is kCancelled if the client has only fallen silent or gone away.
   std::function<void(std::string_view peer, const Status& why)> on_failed;
 };
 

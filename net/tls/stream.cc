@@ -185,6 +185,14 @@ Status Stream::CheckExpiry() const {
 
 bool Stream::is_resumed() const { return SSL_session_reused(ssl_) == 1; }
 
+// Each handshake chooses it anew, so a resumed session does not inherit it.
+std::string_view Stream::protocol() const {
+  const unsigned char* name = nullptr;
+  unsigned int size = 0;
+  SSL_get0_alpn_selected(ssl_, &name, &size);
+  return {reinterpret_cast<const char*>(name), size};
+}
+
 std::unique_ptr<ByteStream> Stream::TakeInner() {
   owner_ = nullptr;
   if (inner_ != nullptr) inner_->SetOwner(nullptr);
@@ -211,6 +219,9 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
       } else {
         failure_ = inner_closed_.ok() ? Unavailable("unknown reason") : inner_closed_;
         if (!is_open_) failure_ = failure_.WithContext("the TLS handshake did not finish");
+        // Neither side has refused the other: the client has only gone away.
+        if (!is_open_ && SSL_is_server(ssl_) == 1)
+          failure_ = Cancelled(std::string(failure_.message()));
       }
   }
   ClearErrors();

@@ -56,6 +56,7 @@ class Stream final : public ByteStream, private StreamOwner {
   void Close() override;
   [[nodiscard]] std::string_view peer() const override { return peer_; }
   [[nodiscard]] const PeerCertificate* certificate() const override { return certificate_.get(); }
+  [[nodiscard]] std::string_view protocol() const override;
 
   // ---- for the context's callbacks ----
   [[nodiscard]] static Stream* Of(const ssl_st* ssl);

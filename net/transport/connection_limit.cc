@@ -8,8 +8,6 @@ namespace {
 
 constexpr size_t kNewestConnectionsMin = 32;  // but at most half of a small limit
 constexpr size_t kNewestConnectionsMax = 512;
-// Bounds the work for one new connection. The next search continues where this one has ended.
-constexpr size_t kExaminedConnectionsMax = 128;
 
 }  // namespace
 
@@ -19,29 +17,34 @@ ConnectionLimit::ConnectionLimit(size_t connections_max)
                              kNewestConnectionsMax)),
       established_max_(connections_max) {}
 
-std::optional<uint64_t> ConnectionLimit::Add(uint64_t number,
-                                             const std::function<bool(uint64_t)>& is_idle) {
-  newest_.insert(number);
+std::optional<uint64_t> ConnectionLimit::Add(uint64_t number) {
+  entries_.emplace(number,
+                   Entry{.queue = &newest_, .position = newest_.insert(newest_.end(), number)});
   if (newest_.size() <= newest_max_) return std::nullopt;
-  const uint64_t oldest = *newest_.begin();
-  newest_.erase(oldest);
-  std::optional<uint64_t> idle;
-  for (size_t examined = 0; established_.size() == established_max_; ++examined) {
-    if (examined == std::min(established_max_, kExaminedConnectionsMax)) return oldest;
-    if (is_idle(established_.front())) {
-      idle = established_.front();
-      Remove(*idle);
-    } else {
-      established_.splice(established_.end(), established_, established_.begin());
-    }
-  }
-  places_.emplace(oldest, established_.insert(established_.end(), oldest));
-  return idle;
+  const uint64_t oldest = newest_.front();
+  Requeue(&entries_.at(oldest));
+  if (idle_.size() + busy_.size() <= established_max_) return std::nullopt;
+  const uint64_t replaced = idle_.empty() ? oldest : idle_.front();
+  Remove(replaced);
+  return replaced;
+}
+
+void ConnectionLimit::NoteUse(uint64_t number, bool is_idle) {
+  const auto found = entries_.find(number);
+  if (found == entries_.end()) return;
+  found->second.is_idle = is_idle;
+  if (found->second.queue != &newest_) Requeue(&found->second);
+}
+
+void ConnectionLimit::Requeue(Entry* entry) {
+  Queue* const queue = entry->is_idle ? &idle_ : &busy_;
+  queue->splice(queue->end(), *entry->queue, entry->position);
+  entry->queue = queue;
 }
 
 void ConnectionLimit::Remove(uint64_t number) {
-  newest_.erase(number);
-  if (const auto place = places_.extract(number)) established_.erase(place.mapped());
+  if (const auto node = entries_.extract(number))
+    node.mapped().queue->erase(node.mapped().position);
 }
 
 }  // namespace keel::net

@@ -2,19 +2,17 @@
 //
 // The newest connections have an overflow area beyond the limit, of about an eighth of its size, so
 // that a probe or a member has time for its request, whatever the others do. When newer ones push a
-// connection out of that area, it takes a free place within the limit, or that of an idle
-// connection. If there is none, it is closed. A connection that arrived below the limit always
-// finds a place, and keeps it while it is in use.
+// connection out of that area, it takes a free place within the limit, or else that of the
+// connection that has been idle the longest. Only if all are busy, it is closed itself. So a
+// connection that has a place keeps it while it is busy.
 //
-// A plain value. Its owner numbers the connections and closes them.
+// It belongs to one thread. Its owner numbers the connections and closes them.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <optional>
-#include <set>
 #include <unordered_map>
 
 namespace keel::net {
@@ -22,20 +20,35 @@ namespace keel::net {
 class ConnectionLimit {
  public:
   explicit ConnectionLimit(size_t connections_max);
+  ConnectionLimit(const ConnectionLimit&) = delete;
+  ConnectionLimit& operator=(const ConnectionLimit&) = delete;
 
-  // `number` must be higher than all earlier ones. Returns the connection that must close to make
+  // Adds a connection, which is idle at first. Returns the connection that must close to make
   // room, which no longer counts.
-  [[nodiscard]] std::optional<uint64_t> Add(uint64_t number,
-                                            const std::function<bool(uint64_t)>& is_idle);
+  [[nodiscard]] std::optional<uint64_t> Add(uint64_t number);
+  // Notes that the connection has just been used, and whether it is idle now.
+  void NoteUse(uint64_t number, bool is_idle);
   // Does nothing if the connection does not count.
   void Remove(uint64_t number);
 
  private:
+  using Queue = std::list<uint64_t>;
+  struct Entry {
+    Queue* queue;
+    Queue::iterator position;
+    bool is_idle = true;
+  };
+
+  // Moves the connection to the end of the queue `idle_` or `busy_`.
+  void Requeue(Entry* entry);
+
   const size_t newest_max_;
   const size_t established_max_;
-  std::set<uint64_t> newest_;
-  std::list<uint64_t> established_;  // the next one to examine is first
-  std::unordered_map<uint64_t, std::list<uint64_t>::iterator> places_;
+  // Each connection is in one of these queues, which begin with the oldest.
+  Queue newest_;
+  Queue idle_;
+  Queue busy_;
+  std::unordered_map<uint64_t, Entry> entries_;
 };
 
 }  // namespace keel::net

@@ -122,7 +122,6 @@ bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
 void GrpcServerSession::OnHeaders(StreamId stream, Block block, const Metadata& fields) {
   // gRPC defines no trailers for requests.
   if (block == Block::kTrailers || block == Block::kTrailersTooLarge) return;
-  used_us_ = now_us_;
   if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
   Call* call = calls_.Add(stream);
   call->request = fields;

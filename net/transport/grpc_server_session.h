@@ -81,7 +81,6 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     return http2_.wasteful_frames() + refusals_ + inflated_bytes_ / kInflatedBytesPerWastefulFrame;
   }
   [[nodiscard]] size_t open_streams() const override { return http2_.streams(); }
-  [[nodiscard]] uint64_t used_us() const override { return open_streams() > 0 ? kNever : used_us_; }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
@@ -212,7 +211,6 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
   const uint64_t opened_us_ = now_us_;
-  uint64_t used_us_ = 0;
   uint64_t received_us_ = 0;  // when the latest input arrived, on the clock of the CallCounts
   uint64_t inflated_bytes_ = 0;
   uint64_t refusals_ = 0;

@@ -20,6 +20,8 @@ namespace http = boost::beast::http;
 namespace {
 
 constexpr uint64_t kBodyByteUs = 1'000'000 / (16 << 10);
+// Beast's memory for one field, without its text.
+constexpr size_t kParsedFieldBytes = 96;
 
 std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
 
@@ -42,18 +44,37 @@ int StatusOfError(const boost::beast::error_code& error) {
   return 400;
 }
 
+std::string ExplainRefusal(int status, const Http1Options& options) {
+  std::string text(View(http::obsolete_reason(static_cast<http::status>(status))));
+  if (status == 431) {
+    text += ": send at most " + std::to_string(options.header_fields_max) + " fields with " +
+            std::to_string(options.header_bytes_max) + " bytes together";
+  }
+  if (status == 501) text += ": send no Transfer-Encoding, or only chunked over HTTP/1.1";
+  return text + "\n";
+}
+
 }  // namespace
 
 struct Http1Session::Parser {
   explicit Parser(const Http1Options& options) {
     request.header_limit(options.header_bytes_max);
     request.body_limit(options.body_bytes_max.bytes());
-    request.eager(true);
+  }
+
+  [[nodiscard]] size_t CountFields() const {
+    return static_cast<size_t>(std::distance(request.get().begin(), request.get().end()));
+  }
+  [[nodiscard]] size_t HeaderMemoryBytes() const {
+    if (!request.is_header_done()) return taken_bytes + CountFields() * kParsedFieldBytes;
+    return request.get().target().size() + request.get().method_string().size() +
+           headers.MemoryBytes();
   }
 
   http::request_parser<http::string_body> request;
+  // The fields move here when the header is complete, because Beast would mix the trailers in.
+  Metadata headers;
   size_t taken_bytes = 0;
-  bool sent_continue = false;
 };
 
 Http1Session::Http1Session(const Http1Options& options, Environment environment, uint64_t now_us)
@@ -86,7 +107,13 @@ void Http1Session::Produce(OutputQueue* out) {
     if (std::exchange(stream_wants_room_, false)) stream_.on_writable();
     Parse();
   } while (!answer_.empty());
+  if (input_.empty()) input_.shrink_to_fit();
   driving_ = false;
+}
+
+size_t Http1Session::open_streams() const {
+  if (state_ == State::kReading) return parser_->request.is_header_done() ? 1 : 0;
+  return state_ == State::kAnswering || state_ == State::kStreaming ? 1 : 0;
 }
 
 void Http1Session::OnTime(uint64_t now_us) {
@@ -131,7 +158,9 @@ void Http1Session::OnTransportClosed(const Status&) {
 Session::MemoryUsage Http1Session::memory_usage() const {
   const size_t body_bytes = parser_ == nullptr ? 0 : parser_->request.get().body().size();
   return {.requests_bytes = input_.size() + body_bytes,
-          .answers_bytes = answer_.size() + handler_bytes_};
+          .answers_bytes = answer_.size() + handler_bytes_,
+          .overhead_bytes = (input_.empty() ? 0 : input_.capacity() - input_.size()) +
+                            (parser_ == nullptr ? 0 : parser_->HeaderMemoryBytes())};
 }
 
 // ---- receiving requests ----
@@ -143,22 +172,23 @@ void Http1Session::Parse() {
       state_ = State::kReading;
       since_us_ = now_us_;
     }
+    const bool had_header = parser_->request.is_header_done();
     boost::beast::error_code error;
     const size_t taken =
         parser_->request.put(boost::asio::buffer(input_.data(), input_.size()), error);
     input_.erase(0, taken);
     if (error && error != http::error::need_more) return Refuse(StatusOfError(error));
+    parser_->taken_bytes += taken;
+    if (!had_header) {
+      if (const int status = CheckHeader(); status != 0) return Refuse(status);
+      if (parser_->request.is_header_done()) TakeHeader();
+    }
     // Refuse a body that is sent in tiny chunks, because parsing them costs much time for little
     // data.
-    parser_->taken_bytes += taken;
     const size_t body_bytes = parser_->request.get().body().size();
     if (parser_->taken_bytes > 2 * (body_bytes + options_.header_bytes_max)) return Refuse(413);
     if (parser_->request.is_done()) return Dispatch();
-    if (parser_->request.is_header_done() && !parser_->sent_continue &&
-        boost::beast::iequals(parser_->request.get()[http::field::expect], "100-continue")) {
-      parser_->sent_continue = true;
-      answer_.append("HTTP/1.1 100 Continue\r\n\r\n");
-    }
+    if (!had_header && parser_->request.is_header_done()) continue;
     // The parser takes body bytes at once. Bytes that it leaves belong to a header, a chunk's first
     // line or trailers whose end has not arrived.
     if (input_.size() > options_.header_bytes_max) return Refuse(431);
@@ -166,28 +196,52 @@ void Http1Session::Parse() {
   }
 }
 
+int Http1Session::CheckHeader() const {
+  if (parser_->taken_bytes > options_.header_bytes_max ||
+      parser_->CountFields() > options_.header_fields_max) {
+    return 431;
+  }
+  if (!parser_->request.is_header_done()) return 0;
+  const auto& message = parser_->request.get();
+  const size_t hosts = message.count(http::field::host);
+  if (hosts > 1 || (message.version() == 11 && hosts == 0)) return 400;
+  if (!View(message.target()).starts_with('/')) return 400;
+  // A proxy may find the end of such a body elsewhere, and so let a second request slip through
+  // (RFC 9112, 6.1).
+  const size_t codings = message.count(http::field::transfer_encoding);
+  const bool is_chunked = codings == 1 && message.version() == 11 &&
+                          boost::beast::iequals(message[http::field::transfer_encoding], "chunked");
+  return codings == 0 || is_chunked ? 0 : 501;
+}
+
+void Http1Session::TakeHeader() {
+  auto& message = parser_->request.get();
+  for (const auto& field : message) {
+    parser_->headers.Add({LowerCase(View(field.name_string())), View(field.value())});
+  }
+  if (!parser_->request.is_done() && input_.empty() &&
+      boost::beast::iequals(message[http::field::expect], "100-continue")) {
+    answer_.append("HTTP/1.1 100 Continue\r\n\r\n");
+  }
+  keep_alive_ = keep_alive_ && message.keep_alive();
+  message.clear();
+  parser_->request.eager(true);
+}
+
 void Http1Session::Dispatch() {
+  const Metadata headers = std::move(parser_->headers);
   const auto message = std::exchange(parser_, nullptr)->request.release();
-  const auto hosts = message.equal_range(http::field::host);
-  const auto host_count = std::distance(hosts.first, hosts.second);
-  if (host_count > 1 || (message.version() == 11 && host_count == 0)) return Refuse(400);
   const std::string_view target = View(message.target());
-  if (!target.starts_with('/')) return Refuse(400);
   state_ = State::kAnswering;
   ++request_number_;
-  keep_alive_ = keep_alive_ && message.keep_alive();
   chunked_ = message.version() >= 11;
   const std::string method(View(message.method_string()));
   head_request_ = method == "HEAD";
   const size_t question = std::min(target.find('?'), target.size());
   const std::string path(target.substr(0, question));
-  Metadata headers;
-  for (const auto& field : message) {
-    headers.Add({LowerCase(View(field.name_string())), View(field.value())});
-  }
   const CallId call{id_, StreamId(request_number_)};
-  allowed_origin_ = environment_.table->access().OriginFor(View(message[http::field::origin]));
-  const std::string_view host = View(message[http::field::host]);
+  allowed_origin_ = environment_.table->access().OriginFor(headers.Find("origin").value_or(""));
+  const std::string_view host = headers.Find("host").value_or("");
   const HttpTable::Match match = environment_.table->Find(method, path);
   if (auto response = environment_.table->access().Intercept({.method = method, .host = host});
       response.has_value() && match.checks_host) {
@@ -210,10 +264,10 @@ void Http1Session::Refuse(int status) {
   keep_alive_ = false;
   head_request_ = false;
   input_.clear();
+  parser_.reset();
   close_reason_ = CloseReasonOf(status);
-  const auto reason = http::obsolete_reason(static_cast<http::status>(status));
   Format(status == 413 ? BodyTooLarge()
-                       : HttpResponse{.status = status, .body = std::string(View(reason)) + "\n"},
+                       : HttpResponse{.status = status, .body = ExplainRefusal(status, options_)},
          true);
   state_ = State::kClosing;
 }

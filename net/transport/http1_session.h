@@ -3,8 +3,8 @@
 // It serves probes, metrics and the HTTP gateway: one request at a time and no upgrades. Pipelined
 // requests wait while the client does not read the responses to earlier ones; when their buffer is
 // full, the connection reads no more. Boost.Beast parses the requests, because attackers aim at
-// request parsers and this one is well tested. The session itself rejects requests with no Host
-// header or several, which Beast accepts.
+// request parsers and this one is well tested. The session itself rejects what Beast accepts: no
+// Host header or several, too many fields, and unknown transfer codings. It ignores trailers.
 //
 // A connection owns the session, on its executor; the table, the registry and the host outlive it.
 #pragma once
@@ -25,6 +25,8 @@ namespace keel::net {
 struct Http1Options {
   // Size of the request line and the header fields; larger ones get status 431.
   uint32_t header_bytes_max = 8 * 1024;
+  // Number of header fields; more get status 431. A field takes far more memory than its text.
+  uint32_t header_fields_max = 100;
   // Larger bodies get status 413.
   SizeLimit body_bytes_max = 64 * 1024;
   // Bound of the responses that wait for the socket: at the bound no further request begins. Also
@@ -54,10 +56,7 @@ class Http1Session final : public Session, public HttpSink {
   [[nodiscard]] bool WantsInput() const override {
     return input_.size() < options_.buffer_bytes_max;
   }
-  [[nodiscard]] uint64_t used_us() const override {
-    if (state_ == State::kAnswering || state_ == State::kStreaming) return kNever;
-    return request_number_ == 0 ? 0 : since_us_;
-  }
+  [[nodiscard]] size_t open_streams() const override;
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
@@ -96,6 +95,9 @@ class Http1Session final : public Session, public HttpSink {
 
   // Parses the input until a request is complete or more input is needed.
   void Parse();
+  // Returns the status with which the header fields so far must be refused, or 0.
+  [[nodiscard]] int CheckHeader() const;
+  void TakeHeader();
   void Dispatch();
   // Responds with an error status and takes no more requests.
   void Refuse(int status);

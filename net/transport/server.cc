@@ -24,8 +24,6 @@ constexpr uint64_t kSlowReadsPauseUs = 5'000;
 constexpr uint64_t kMemoryPollUs = 20'000;
 // Most requests then touch no memory that other threads write.
 constexpr size_t kMemoryStepBytes = 64 * 1024;
-// A connection without an open request counts as idle this long after its last one.
-constexpr uint64_t kIdleConnectionUs = 60'000'000;
 
 tls::AcceptorOptions CountTogether(tls::AcceptorOptions options, std::atomic<size_t>* handshakes) {
   options.shared_handshakes = handshakes;
@@ -155,11 +153,7 @@ void Server::Assign(DetachedSocket socket) {
 }
 
 void Server::MakeRoomFor(uint64_t number) {
-  const uint64_t now_us = executor_->clock().MonotonicUs();
-  const std::optional<uint64_t> replaced = limit_.Add(number, [this, now_us](uint64_t other) {
-    return connections_.at(other)->session()->used_us() <=
-           now_us - std::min(now_us, kIdleConnectionUs);
-  });
+  const std::optional<uint64_t> replaced = limit_.Add(number);
   if (!replaced.has_value()) return;
   ++refused_;
   connections_.at(*replaced)->Close(
@@ -175,6 +169,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
   const tls::PeerCertificate* const shown = stream->certificate();
   const std::string name = shown == nullptr ? "" : shown->common_name();
   const std::string key = shown == nullptr ? "" : shown->KeyHash();
+  const bool is_direct = stream->protocol() == kDirectHttp1;
   auto make_session = [&](SessionHost* host, std::string_view peer) {
     return std::make_unique<ServerSession>(options_.session,
                                            ServerSession::Environment{.methods = tables_.methods,
@@ -183,7 +178,8 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                                                       .host = host,
                                                                       .peer = std::string(peer),
                                                                       .certificate_name = name,
-                                                                      .certificate_key = key},
+                                                                      .certificate_key = key,
+                                                                      .is_direct_http1 = is_direct},
                                            executor_->clock().MonotonicUs());
   };
   connections_.emplace(
@@ -196,6 +192,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                       .on_closed = [this, number, ticket = slot_->ticket](
                                        const Status& why) { OnClosed(number, why); },
                       .on_memory_change = [this](ptrdiff_t change) { OnMemoryChange(change); },
+                      .on_turn = [this, number](bool is_idle) { limit_.NoteUse(number, is_idle); },
                       .turns = &turns_,
                       .slow_reads = &slow_reads_},
                   make_session));

@@ -68,7 +68,9 @@ void ServerSession::Choose(Protocol protocol, uint64_t now_us) {
             environment_.http,
             environment_.registry,
             environment_.host,
-            {environment_.peer, environment_.certificate_name, environment_.certificate_key}},
+            {.address = environment_.peer,
+             .certificate_name = environment_.is_direct_http1 ? environment_.certificate_name : "",
+             .certificate_key = environment_.certificate_key}},
         now_us);
   }
 }
@@ -81,6 +83,8 @@ void ServerSession::Produce(OutputQueue* out) {
 void ServerSession::OnTime(uint64_t now_us) {
   if (chosen_ != nullptr) return chosen_->OnTime(now_us);
   if (closing_ || now_us < decide_by_us_) return;
+  // A client that has only opened the connection for later has done nothing wrong.
+  if (first_bytes_.empty()) return End({});
   End({.word = close_reasons::kRequestTimeout,
        .detail = "the client did not send the first bytes of a request in time"});
 }

@@ -18,6 +18,11 @@
 
 namespace keel::net {
 
+// The ALPN name of HTTP/1.1 from a client that makes only its own requests. Any proxy speaks
+// HTTP/1.1 for strangers, and no header reliably shows that. So only a client that offers this name
+// is the user that its certificate names.
+inline constexpr char kDirectHttp1[] = "keel-http/1.1";
+
 enum class Protocol : uint8_t { kUndecided, kHttp1, kHttp2, kTls };
 [[nodiscard]] Protocol ProtocolOf(std::string_view first_bytes);
 
@@ -37,6 +42,7 @@ class ServerSession final : public Session {
     // The common name in the client's certificate, if TLS has verified one.
     std::string certificate_name = {};
     std::string certificate_key = {};
+    bool is_direct_http1 = false;  // ALPN has chosen kDirectHttp1
   };
 
   // `options` must outlive the session.
@@ -52,9 +58,6 @@ class ServerSession final : public Session {
   }
   [[nodiscard]] size_t open_streams() const override {
     return chosen_ == nullptr ? 0 : chosen_->open_streams();
-  }
-  [[nodiscard]] uint64_t used_us() const override {
-    return chosen_ == nullptr ? 0 : chosen_->used_us();
   }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;

@@ -10,6 +10,7 @@
 #include "base/numbers.h"
 #include "base/text.h"
 #include "net/tls/issue.h"
+#include "net/transport/server_session.h"
 #include "server/config/flags.h"
 
 namespace keel::server {
@@ -154,7 +155,7 @@ Status SetTls(Config* config) {
       .crl_file = FLAGS_client_crl_file,
       .requires_certificate = FLAGS_client_cert_auth || !FLAGS_trusted_ca_file.empty(),
       .allowed_hosts = SplitList(FLAGS_client_cert_allowed_hostname),
-      .protocols = {"h2", "http/1.1"},
+      .protocols = {"h2", net::kDirectHttp1, "http/1.1"},
   };
   KEEL_RETURN_IF_ERROR(UseOwnCa(&config->client_tls));
   KEEL_RETURN_IF_ERROR(CheckCertificate(config->client_tls, FLAGS_client_cert_auth, "--"));

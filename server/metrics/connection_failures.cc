@@ -20,6 +20,12 @@ void ConnectionFailures::OnAcceptFailed(const Status& why) {
 }
 
 void ConnectionFailures::OnTlsFailed(std::string_view peer, const Status& why) {
+  // Healthy clients do this. For example, the Python library has no thread, so its handshakes with
+  // other members stand still between the application's calls.
+  if (why.code() == Code::kCancelled) {
+    KEEL_LOG(kDebug, "client_tls_abandoned").Word("peer", peer).Text("reason", why.message());
+    return;
+  }
   const MutexLock lock(&mutex_);
   ++tls_failure_count_;
   const std::optional<uint64_t> left_out = tls_failures_.Allow(clock_->MonotonicUs());

@@ -329,7 +329,7 @@ size_t PeerTransport::CountConnectionsFrom(NodeId peer) const {
 
 void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
   const uint64_t number = next_incoming_++;
-  if (const auto replaced = strangers_.Add(number, [](uint64_t) { return true; })) {
+  if (const auto replaced = strangers_.Add(number)) {
     ++refused_;
     incoming_.at(*replaced).connection->Close(ResourceExhausted("too many connections"));
   }

@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import gc
+import select
 import signal
 import socket
 import threading
@@ -387,3 +388,40 @@ def test_a_waiter_that_loses_its_lease_queues_again(member, client):
         with waiting.result() as lock:
             assert keys() == {lock.key}
             assert lock.key != old
+
+
+def test_after_a_burst_few_connections_stay_open(member):
+    async def main():
+        async with keel.AsyncClient(member.endpoint, timeout=120) as client:
+            with mock.patch.object(transport.Exchange, "_connect", count_and_connect):
+                await asyncio.gather(*(client.add("burst") for _ in range(1000)))
+            assert len(opened) >= 90
+            wait_for("few connections", lambda: member.metric("keel_client_connections") <= 20)
+
+    def count_and_connect(exchange):
+        opened.append(exchange)
+        return connect(exchange)
+
+    opened, connect = [], transport.Exchange._connect
+    asyncio.run(main())
+
+
+def test_a_write_on_a_connection_that_the_member_has_just_closed_happens_once(keeld):
+    def borrow_and_lose(pool, now):
+        if (connection := borrow(pool, now)) is not None and not lost:
+            for _ in range(400):
+                stack.enter_context(socket.create_connection(connection.getpeername()))
+            assert select.select([connection], [], [], 30)[0], "the member has closed it"
+            lost.append(connection)
+        return connection
+
+    borrow, lost = transport.Pool.borrow, []
+    with Cluster(keeld, nodes=1, starts=False) as cluster, contextlib.ExitStack() as stack:
+        member = cluster.members[0]
+        member.runner = ["prlimit", "--nofile=1024:1024"]  # allows about 255 connections
+        cluster.start(client_threads="1")
+        with keel.Client(member.endpoint, timeout=120, connect_timeout=120) as client:
+            assert client.add("n") == 1
+            with mock.patch.object(transport.Pool, "borrow", borrow_and_lose):
+                assert client.add("n") == 2
+            assert lost and client.get("n", int) == 2

@@ -1,5 +1,6 @@
 """Runs shop.py in each kind of server, and freezes the leader under it."""
 
+import functools
 import pathlib
 import sys
 import urllib.request
@@ -9,6 +10,7 @@ import pytest
 from serving import serve
 
 from tests.support.cluster import ENVIRONMENT
+from tests.support.tls_cluster import TlsCluster
 
 HERE = pathlib.Path(__file__).parent
 GUNICORN = f"{sys.executable} -m gunicorn --timeout=0 --bind=fd://FD"
@@ -33,12 +35,14 @@ def url(request, keel_cluster, tmp_path):
         yield address
 
 
-def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):
-    def order(name):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"{url}/{name}", timeout=180) as reply:
-            return int(reply.read())
+def send_order(url, name):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"{url}/{name}", timeout=180) as reply:
+        return int(reply.read())
 
+
+def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):
+    order = functools.partial(send_order, url)
     with ThreadPoolExecutor(20) as pool:
         numbers = list(pool.map(order, range(20)))
         keel_cluster.freeze("leader")
@@ -47,6 +51,22 @@ def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):
     keel_cluster.heal()
     client = keel_cluster.client(timeout=120, connect_timeout=120)
     assert client.get_many([f"orders/{name}" for name in range(60)], int) == numbers
+
+
+def test_a_client_with_tls_may_be_older_than_the_patches_of_gevent(keeld, environment):
+    command = f"{GUNICORN} --worker-class=gevent --preload shop".split()
+    with TlsCluster(keeld, nodes=1) as cluster:
+        variables = {
+            "KEELCTL_ENDPOINTS": cluster.members[0].client_url,
+            "KEELCTL_CACERT": cluster.authority.path("ca.pem"),
+            "KEELCTL_CERT": cluster.authority.path("client.pem"),
+            "KEELCTL_KEY": cluster.authority.path("client.key"),
+            "PYTHONDONTWRITEBYTECODE": "1",
+        }
+        with serve(command, HERE, {**environment, **variables}) as url:
+            with ThreadPoolExecutor(10) as pool:
+                numbers = pool.map(functools.partial(send_order, url), range(20))
+                assert sorted(numbers) == list(range(1, 21))
 
 
 def test_under_gevent_a_child_does_not_take_the_wake_ups_of_its_parent(run_python):

@@ -43,13 +43,8 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   caller.wants_heartbeats = context.metadata.Find("keel-heartbeat") == std::string_view("true");
   caller.token = TokenOf(context.metadata);
   // As in etcd, ignore the client certificate of a JSON gateway request, because it may belong to a
-  // proxy. Such a request needs a token, and so does one by Connect that a proxy has marked.
-  const auto has = [&context](std::string_view name) {
-    return context.metadata.Find(name).has_value();
-  };
-  const bool is_forwarded =
-      !has(":scheme") && (has("forwarded") || has("x-forwarded-for") || has("via"));
-  if (!has("grpcgateway-accept") && !is_forwarded) {
+  // proxy. Such a request needs a token.
+  if (!context.metadata.Find("grpcgateway-accept").has_value()) {
     caller.certificate_name = context.certificate_name;
     caller.certificate_key = context.certificate_key;
   }

@@ -98,6 +98,26 @@ def test_the_certificate_must_name_the_host(cluster, drivers):
             client.put(key="k", value="v")
 
 
+@pytest.mark.cluster(make=TlsCluster, nodes=1)
+@pytest.mark.parametrize("hosts", ["IP:127.0.0.1", None])
+def test_a_common_name_is_no_host_name(cluster, drivers, hosts):
+    endpoint = cluster.members[0].endpoint.replace("127.0.0.1", "localhost")
+    cluster.authority.issue("server", hosts=hosts, subject="/CN=localhost")
+    check_failures(drivers, {"the name": (endpoint, tls_files(cluster.authority), ["tls"], "certificate")})
+
+
+@pytest.mark.cluster(make=AuthCluster, nodes=1)
+def test_a_certificate_is_a_login(cluster, drivers):
+    def write(driver):
+        with driver.open(cluster.members[0].endpoint, ca=cluster.authority.path("ca.pem"), cert=cert, key=key) as client:
+            client.put(key="app/k", value="v")
+            with fails("denied", saying=f'user "{USER}" may not write'):
+                client.put(key="other", value="v")
+
+    cert, key = cluster.authority.issue(USER)
+    for_each(drivers, write)
+
+
 @pytest.mark.cluster(make=AuthCluster, nodes=1)
 def test_without_endpoints_the_variables_of_keelctl_apply(cluster, drivers):
     files = tls_files(cluster.authority)

@@ -240,6 +240,57 @@ def test_new_connections_cut_no_watch_that_began_below_the_limit(cluster):
             assert len(rpc.WatchResponse.FromString(client.read_message(1)).events) == 1
 
 
+@pytest.mark.cluster(nodes=1, starts=False)
+@pytest.mark.parametrize("version", ["HTTP/1.1", "HTTP/2"])
+def test_connections_without_a_request_give_way_to_watches(cluster, version):
+    def connect():
+        return stack.enter_context(contextlib.closing(http2.Connection(member)))
+
+    def open_watches(count):
+        for _ in range(count):
+            watchers.append(client := connect())
+            client.begin()
+            client.call(1, WATCH, field(1, field(1, b"k")))
+            client.read_message(1)
+
+    def open_idle_connections(count):
+        for _ in range(count):
+            client = connect()
+            if version == "HTTP/2":
+                client.begin()
+                client.call(1, KV + "Range", field(1, b"k"), ends=True)
+                client.read_message(1)
+            else:
+                client.socket.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
+                client.socket.recv(1000)
+
+    member, watchers = cluster.members[0], []
+    member.runner = ["prlimit", "--nofile=1024:1024"]  # allows about 255 connections
+    member.start(client_threads="1")
+    cluster.wait_healthy()
+    with contextlib.ExitStack() as stack:
+        open_watches(150)
+        open_idle_connections(200)
+        open_watches(80)
+        open_idle_connections(200)
+        call(member, KV + "Put", rpc.PutRequest(key=b"k"))
+        for client in watchers:
+            assert len(rpc.WatchResponse.FromString(client.read_message(1)).events) == 1
+    assert member.metric("keel_client_connections_refused_total") > 300
+
+
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
+@pytest.mark.parametrize("fields", [b"a:\r\n" * 2_000, b"a:\r\n" * 2_000 + b"\r\n"], ids=["unfinished", "finished"])
+def test_tiny_header_fields_take_little_memory(cluster, fields):
+    member = cluster.members[0]
+    with costs_at_most(member, 30, 40 * MIB), contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(http2.Connection(member))) for _ in range(500)]
+        for client in clients:
+            client.socket.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n" + fields)
+        for client in clients:
+            assert b"send at most 100 fields" in client.socket.recv(1000)
+
+
 @pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB", "--client-threads=1"))
 def test_unread_watches_of_a_large_revision_have_a_limit_together(cluster):
     """The first round reads the disk. In the second, the remaining watches keep the revision in memory."""

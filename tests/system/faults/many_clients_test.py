@@ -358,7 +358,7 @@ def test_connections_of_silent_clients_are_closed(cluster):
     print(f"  cut off: {listed}")
     assert None not in found.values() and leader.leads(), "the server did not close the connection of a silent client"
     page, log = leader.fetch("/metrics")[1], leader.log()
-    for reason, count in (("keepalive", 1), ("request_timeout", 2)):
+    for reason, count in (("keepalive", 1), ("request_timeout", 1)):  # A client that has sent nothing is merely idle.
         assert f'keel_client_connections_cut_total{{reason="{reason}"}} {count}\n' in page, (
             f"the metrics do not count {count} closed connections with the reason {reason}")
     assert "event=client_cut" in log and "reason=keepalive" in log, "the log does not name the closed connections"

@@ -9,15 +9,18 @@ import subprocess
 
 import pytest
 
+from examples.shop.launcher.processes import find_tool
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import CALL_TIMEOUT_S
 from tests.support.ports import free_ports
-from tests.support.tls_cluster import AuthCluster
+from tests.support.tls_cluster import PASSWORD, USER, AuthCluster
 
 pytestmark = pytest.mark.cluster(nodes=1)
 PUT, RANGE, WATCH = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"
 RENEW = "/etcdserverpb.Lease/LeaseKeepAlive"
+AUTH = "/etcdserverpb.Auth/"
+DIRECT = ["keel-http/1.1", "http/1.1"]
 UNARY, STREAM = "application/proto", "application/connect+proto"
 
 
@@ -120,13 +123,80 @@ def test_it_is_served_exactly_where_grpc_is_and_never_to_web_pages(cluster, conn
         assert post(other, RANGE, rpc.RangeRequest(key=b"k")).status == 404
 
 
-@pytest.mark.cluster(make=AuthCluster, nodes=1)
-def test_a_client_certificate_counts_as_it_does_for_grpc(cluster):
-    def read_as(name, **headers):
-        context, path = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), cluster.authority.path
-        context.load_verify_locations(path("ca.pem"))
-        context.load_cert_chain(path(f"{name}.pem"), path(f"{name}.key"))
-        with contextlib.closing(http.client.HTTPSConnection(cluster.members[0].endpoint, context=context)) as secure:
-            return post(secure, RANGE, rpc.RangeRequest(key=b"k"), **headers).status
+def make_context(cluster, name):
+    context, path = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), cluster.authority.path
+    context.load_verify_locations(path("ca.pem"))
+    context.load_cert_chain(path(f"{name}.pem"), path(f"{name}.key"))
+    return context
 
-    assert (read_as("root"), read_as("client"), read_as("root", x_forwarded_for="192.0.2.1")) == (200, 403, 400)
+
+@pytest.mark.cluster(make=AuthCluster, nodes=1, shared=True)
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["TLS1.2", "TLS1.3"])
+def test_over_http1_a_certificate_names_a_user_only_with_the_alpn_name_of_keel(cluster, version):
+    def read(context, protocols, session=None, path=RANGE, body=rpc.RangeRequest(key=b"k")):
+        context.maximum_version = version
+        context.set_alpn_protocols(protocols)
+        with contextlib.closing(http.client.HTTPConnection(cluster.members[0].endpoint, timeout=CALL_TIMEOUT_S)) as secure:
+            secure.connect()
+            secure.sock = context.wrap_socket(secure.sock, server_hostname="localhost", session=session)
+            assert secure.sock.session_reused == (session is not None)
+            return post(secure, path, body).status, secure.sock.session
+
+    root = make_context(cluster, "root")
+    status, session = read(root, DIRECT)
+    assert (status, read(root, DIRECT, session)[0], read(make_context(cluster, "client"), DIRECT)[0]) == (200, 200, 403)
+    for protocols in [], ["http/1.1"], ["h2"]:
+        assert (read(root, protocols)[0], read(root, protocols, session)[0]) == (400, 400), protocols
+    assert read(root, DIRECT, path="/v3/kv/range", body=b'{"key": "aw=="}')[0] == 400, "JSON always needs a token"
+
+
+@pytest.mark.cluster(make=AuthCluster, nodes=1, shared=True)
+def test_over_http2_a_certificate_counts_as_it_does_for_grpc(cluster):
+    path = cluster.authority.path
+    curl = ["curl", "--fail", "--silent", "--noproxy", "*", "--http2", "--cacert", path("ca.pem"), "--cert", path("root.pem"),
+            "--key", path("root.key"), "--header", f"content-type: {UNARY}", "--data-binary", "@-", cluster.members[0].client_url + RANGE]
+    assert rpc.RangeResponse.FromString(subprocess.check_output(curl, input=rpc.RangeRequest(key=b"k").SerializeToString())).header.revision
+
+
+@pytest.fixture
+def nginx(cluster, tmp_path):
+    """The address of an nginx with default settings, which shows the member the certificate of root."""
+    address, path = f"127.0.0.1:{free_ports(1)[0]}", cluster.authority.path
+    folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    (tmp_path / "nginx.conf").write_text(f"""daemon off; master_process off; pid nginx.pid; events {{}}
+        http {{ access_log off; {folders} server {{ listen {address}; location / {{ proxy_pass {cluster.members[0].client_url};
+        proxy_ssl_certificate {path("root.pem")}; proxy_ssl_certificate_key {path("root.key")}; }} }} }}""")
+
+    def listens():
+        with contextlib.suppress(ConnectionError), contextlib.closing(http.client.HTTPConnection(address)) as probe:
+            return probe.connect() is None
+
+    with subprocess.Popen([find_tool("nginx"), "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as process:
+        try:
+            wait_for("nginx listens", listens)
+            yield address
+        finally:
+            process.kill()
+
+
+@pytest.mark.cluster(make=AuthCluster, nodes=1, shared=True)
+def test_nginx_does_not_lend_its_certificate_to_strangers(cluster, nginx):
+    def send(path, body, kind=UNARY, **headers):
+        with contextlib.closing(http.client.HTTPConnection(nginx, timeout=CALL_TIMEOUT_S)) as stranger:
+            if body is None:
+                stranger.request("GET", path)
+            response = stranger.getresponse() if body is None else post(stranger, path, body, kind, **headers)
+            return response.status, response.read()
+
+    cluster.run_as_root("put", "app/secret", "hidden")
+    read = rpc.RangeRequest(key=b"app/secret")
+    for path, request in (RANGE, read), (AUTH + "UserAdd", rpc.AuthUserAddRequest(name="eve", password="eve")):
+        status, body = send(path, request)
+        assert status == 400 and "may belong to a proxy: log in" in json.loads(body)["message"]
+    watch = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"app/secret", start_revision=1))
+    body = send(WATCH, envelope(watch), STREAM, connect_timeout_ms="300")[1]
+    assert b"hidden" not in body
+    assert json.loads(send("/v3/kv/range", b'{"key": "aw=="}')[1])["message"] == "etcdserver: user name is empty"
+    assert (send("/health", None)[0], send("/metrics", None)[0]) == (200, 200)
+    token = rpc.AuthenticateResponse.FromString(send(AUTH + "Authenticate", rpc.AuthenticateRequest(name=USER, password=PASSWORD))[1]).token
+    assert rpc.RangeResponse.FromString(send(RANGE, read, authorization=token)[1]).kvs[0].value == b"hidden"

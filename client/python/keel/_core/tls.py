@@ -16,7 +16,9 @@ _log = logging.getLogger("keel")
 
 def _make_context(tls: Tls) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_alpn_protocols(["http/1.1"])
+    # The first name tells a member that we are no proxy, so that our certificate may name a user.
+    context.set_alpn_protocols(["keel-http/1.1", "http/1.1"])
+    context.hostname_checks_common_name = False
     # The CA file may have an intermediate CA. Python 3.9 lacks this flag.
     context.verify_flags |= getattr(ssl, "VERIFY_X509_PARTIAL_CHAIN", 0)
     try:
@@ -39,6 +41,8 @@ def _make_context(tls: Tls) -> ssl.SSLContext:
 class TlsFiles:
     """The newest valid contents of the files. Any thread may use it."""
 
+    _context: ssl.SSLContext
+
     def __init__(self, tls: Tls | None) -> None:
         self.tls = tls or Tls()
         self._contents: list[bytes] | None = None
@@ -54,7 +58,8 @@ class TlsFiles:
             raise TlsError(
                 f"cannot read the certificate or key {error.filename}: {error.strerror}"
             ) from None
-        if contents != self._contents:
+        # gevent replaces the class, and a context that is older than its patch no longer works.
+        if contents != self._contents or not isinstance(self._context, ssl.SSLContext):
             with fork.lock:
                 self._context, self._contents = _make_context(self.tls), contents
 
@@ -63,6 +68,8 @@ class TlsFiles:
             self._load()
             self._logged_problem = ""
         except TlsError as error:
+            if not isinstance(self._context, ssl.SSLContext):
+                raise TlsError(f"gevent has patched ssl, so TLS must start anew: {error}") from None
             # During a rotation, a file may be missing or may not yet match the other.
             if self._logged_problem != str(error):
                 self._logged_problem = str(error)

@@ -16,6 +16,7 @@ import time
 from collections.abc import Generator, Sequence
 from typing import Any
 
+from .._errors import TlsError
 from .._settings import Address
 from . import fork
 from .failure import Failure, explain_response, read_error
@@ -27,6 +28,10 @@ Metadata = Sequence[tuple[str, str]]
 STALL_S = 9.0
 # A member closes a connection after a minute without use.
 _IDLE_S_MAX = 50.0
+# All clients share a member's limit on connections, so a pool keeps only so many. The others stay
+# for a moment, because a handshake costs as much as 40 calls, and another burst may follow.
+_IDLE_COUNT_MAX = 8
+_SPARE_S = 1.0
 _CONNECT_S = 2.0
 _CONNECT_BEFORE_NEXT_ADDRESS_S = 0.5
 # A request of this size is an upload: on a slow link it delays everything behind it.
@@ -48,7 +53,7 @@ class Pool:
     def __init__(self, address: Address) -> None:
         self.address = address
         self.uploads: dict[Exchange, int] = {}  # those in flight, with their sizes
-        self.is_closed = False
+        self.is_closed = self._is_shrinking = False
         self._idle: list[tuple[socket.socket, float]] = []
 
     @property
@@ -77,11 +82,27 @@ class Pool:
             self.drop_idle()
         elif len(self._idle) > 1:
             self.drop_idle(before=now - _IDLE_S_MAX)
+        if len(self._idle) > _IDLE_COUNT_MAX and not self._is_shrinking and not fork.is_loader():
+            self._is_shrinking = True
+            try:
+                fork.run_aside("keel-pool", self._shrink)
+            except RuntimeError:  # The process has too many threads, or is exiting.
+                self._is_shrinking = False
 
-    def drop_idle(self, before: float = float("inf")) -> None:
+    def drop_idle(self, before: float = float("inf"), keep: int = 0) -> None:
         with contextlib.suppress(IndexError):
-            while self._idle[0][1] < before:
+            while len(self._idle) > keep and self._idle[0][1] < before:
                 self._idle.pop(0)[0].close()
+
+    def _shrink(self) -> None:
+        """This needs a thread, because no call may follow a burst."""
+        while True:
+            time.sleep(_SPARE_S)
+            self.drop_idle(before=time.monotonic() - _SPARE_S, keep=_IDLE_COUNT_MAX)
+            self._is_shrinking = False  # first, so that no `give_back` relies on an ended thread
+            if len(self._idle) <= _IDLE_COUNT_MAX:
+                return
+            self._is_shrinking = True
 
     def close(self) -> None:
         self.is_closed = True
@@ -153,6 +174,8 @@ class Exchange:
                 connection, self._socket = self._socket, None
                 assert connection is not None
                 self.pool.give_back(connection, self.moved_at)
+        except TlsError as error:
+            self.failure = Failure("unavailable", str(error), diagnosis=error)
         except OSError as error:
             # With TLS 1.3, the refusal of our certificate arrives in place of the first response.
             diagnosis = explain_tls(self.pool.address, self._files, error) if is_new else None

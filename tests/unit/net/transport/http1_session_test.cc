@@ -126,6 +126,51 @@ TEST_F(Http1SessionTest, LimitsChunkExtensionsAndTrailers) {
   EXPECT_EQ(StatusOf(chunks), "413") << "endless chunks";
 }
 
+TEST_F(Http1SessionTest, LimitsTheNumberOfFieldsAndCountsTheirMemory) {
+  std::string head = "POST /echo HTTP/1.1\r\nHost: me\r\nContent-Length: 1\r\n";
+  for (int i = 2; i < 100; ++i) head += "a:" + std::string(60, 'x') + "\r\n";
+  EXPECT_EQ(StatusOf(head + "\r\nx"), "200");
+  EXPECT_EQ(session_->memory_usage().total(), 0U);
+  EXPECT_EQ(StatusOf(head + "a:\r\n\r\nx"), "431");
+  for (const char* end : {"", "\r\n"}) {
+    EXPECT_EQ(StatusOf(head + end), "");
+    EXPECT_GT(session_->memory_usage().total(), head.size());
+  }
+}
+
+TEST_F(Http1SessionTest, RefusesEveryTransferCodingButChunked) {
+  for (const std::string coding :
+       {"gzip", "identity", "", "gzip, chunked", "chunked, gzip",
+        "gzip\r\nTransfer-Encoding: chunked", "x\r\nContent-Length: 5"}) {
+    EXPECT_EQ(StatusOf("POST /echo HTTP/1.1\r\nHost: me\r\nTransfer-Encoding: " + coding +
+                       "\r\n\r\n0\r\n\r\n"),
+              "501")
+        << coding;
+    EXPECT_TRUE(session_->WantsClose());
+  }
+  EXPECT_EQ(StatusOf("POST /echo HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"), "501");
+}
+
+TEST_F(Http1SessionTest, ATrailerIsNoHeader) {
+  table_.Add({.method = "POST", .path = "/token"}, [](HttpCall call, const HttpRequest& request) {
+    call.Respond({.body = std::string(request.headers.Find("token").value_or("none"))});
+  });
+  EXPECT_TRUE(SendRequest("POST /token HTTP/1.1\r\nHost: me\r\nTransfer-Encoding: chunked\r\n\r\n"
+                          "0\r\nToken: late\r\n\r\n")
+                  .ends_with("none"));
+}
+
+TEST_F(Http1SessionTest, ARequestIsOpenFromTheEndOfItsHeader) {
+  SendRequest("GET /later HTTP/1.1\r\nHost: me\r\nContent-Length: 1\r\n");
+  EXPECT_EQ(session_->open_streams(), 0U);
+  for (const char* more : {"\r\n", "x"}) {
+    SendRequest(more);
+    EXPECT_EQ(session_->open_streams(), 1U);
+  }
+  waiting_.at(0).Respond({});
+  EXPECT_EQ(session_->open_streams(), 0U);
+}
+
 TEST_F(Http1SessionTest, IgnoresUpgradeRequests) {
   EXPECT_TRUE(SendRequest("GET /health HTTP/1.1\r\nHost: me\r\nConnection: Upgrade\r\n"
                           "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\r\n")

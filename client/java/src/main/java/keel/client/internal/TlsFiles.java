@@ -68,8 +68,8 @@ public final class TlsFiles {
         GrpcSslContexts.configure(SslContextBuilder.forClient(), SslProvider.JDK);
     if (!verifiesServer) {
       builder.trustManager(InsecureTrustManagerFactory.INSTANCE);
-    } else if (ca != null) {
-      builder.trustManager(parseCertificates(ca, found.get(0)));
+    } else {
+      builder.trustManager(ServerTrust.of(ca == null ? null : parseCertificates(ca, found.get(0))));
     }
     if (certificate != null) {
       X509Certificate[] chain = parseCertificates(certificate, found.get(1));

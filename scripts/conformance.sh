@@ -9,9 +9,9 @@ Tests three members with etcd's clients: those of Debian, and a pinned one from 
   --current      Test the newest clients, from the registries that `go env GOPROXY`, `pip config`
                  and `npm config` name. The run fails if a registry does not reply.
   --only CLIENT  Test only this client; repeat the option for more. The clients are go, etcdctl,
-                 keelctl, grpcurl, node, etcd3, pyetcd, aetcd, etcd3-py, sslyze, patroni and
-                 migration. The tests of other projects are kubernetes-etcd3, kubernetes-cacher,
-                 etcd-common and etcd-e2e.
+                 keelctl, grpcurl, node, etcd3, pyetcd, aetcd, etcd3-py, sslyze, patroni,
+                 migration and takeover. The tests of other projects are kubernetes-etcd3,
+                 kubernetes-cacher, etcd-common and etcd-e2e.
 HELP
 }
 
@@ -47,7 +47,7 @@ conformance_current() {
   local -a tests=()
   for client in "$@"; do
     case "${client}" in
-      go | etcdctl | keelctl | node | etcd3 | pyetcd | aetcd | etcd3-py | migration)
+      go | etcdctl | keelctl | node | etcd3 | pyetcd | aetcd | etcd3-py | migration | takeover)
         tests+=("${folder}/clients_test.py::test_${client/-/_}_passes") ;;
       grpcurl | sslyze | patroni) tests+=("${folder}/${client}_test.py") ;;
       kubernetes-etcd3 | kubernetes-cacher | etcd-common | etcd-e2e)

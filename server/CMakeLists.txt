@@ -1,5 +1,5 @@
 # The folders of the server that are libraries of their own, lowest layer first.
-foreach(folder node auth console log metrics peer storage/encryption backup api)
+foreach(folder node auth console log metrics peer storage/encryption backup api etcd_import)
   add_subdirectory(${folder})
 endforeach()
 
@@ -10,7 +10,7 @@ file(GLOB rehearsal RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS backu
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${rehearsal} ${sources}
              DEPS base document base_fs net backup backup_s3 encryption node archiver restore peer server_api
-                  server_log metrics console
+                  server_log metrics console etcd_restore
              LINKS ${KEEL_GFLAGS} MUTANTS)
 keel_program(keeld SOURCES main.cc DEPS keeld_parts)
 keel_link_allocator(keeld)

@@ -29,6 +29,7 @@
 #include "server/log/crash_report.h"
 #include "server/log/log.h"
 #include "server/member.h"
+#include "server/node/storage/member_files.h"
 #include "server/process/start/start_check.h"
 #include "server/process/start/start_monitor.h"
 #include "server/process/threads/inbox.h"
@@ -141,6 +142,11 @@ std::optional<int> RunMember(const Config& config, const ConfigReader& read_conf
     KEEL_LOG(kInfo, "stopped").Word("name", config.name);
     return ExitSoon(0);
   }
+  if (member.is_removed()) {
+    // As in etcd, the exit code is 0, because an operator has asked for this end.
+    KEEL_LOG(kError, "removed").Text("reason", ending.message());
+    return ExitSoon(0);
+  }
   PosixFileSystem files;
   const int code = Fail(ExplainFullDisk(ending, &files, config.data_dir));
   return ExitSoon(member.needs_operator() ? kExitUsage : code);
@@ -181,15 +187,19 @@ Result<Config> ReadConfig(const std::vector<std::string>& arguments,
   Result<Config> config = ParseFlags(arguments, environment);
   if (config.ok()) config->program_version = program_version;
   if (!config.ok() || config->initial_cluster_status.ok()) return config;
-  // An existing data directory already contains the list of members.
+  // An existing data directory, also one of etcd, already contains the list of members.
   std::error_code error;
-  if (std::filesystem::exists(config->data_dir + "/VERSION", error)) return config;
+  for (const char* const name : {"VERSION", "member/snap", node::kOldEtcdName}) {
+    if (std::filesystem::exists(config->data_dir + "/" + name, error)) return config;
+  }
   return config->initial_cluster_status;
 }
 
 }  // namespace
 
 int Main(int count, char** arguments, const node::ProgramVersion& program_version) {
+  if (std::filesystem::path(arguments[0]).filename() == "etcd")
+    gflags::SetCommandLineOptionWithMode("take_over", "true", gflags::SET_FLAGS_DEFAULT);
   // Only the command line can ask for the check. In a file, it would keep the service from running.
   std::vector<std::string> flags(arguments + 1, arguments + count);
   const bool only_checks = std::erase(flags, "--check") > 0;

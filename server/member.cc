@@ -345,7 +345,7 @@ Status Member::Stop() {
   archive_.Flush();  // the last member of a cluster is still its leader
   Status stopped = StopNode();
   if (clients_ != nullptr) clients_->Close();
-  needs_operator_ = needs_operator_ || peers_->is_removed();
+  is_removed_ = peers_->is_removed();
   peers_->Leave();
   StopThreads();
   ReleaseParts();

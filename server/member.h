@@ -50,6 +50,8 @@ class Member {
   [[nodiscard]] Status Start();
   // Returns whether the member has failed, and a service manager must not start it again.
   [[nodiscard]] bool needs_operator() const { return needs_operator_; }
+  // Returns, after Stop(), whether the cluster has removed this member.
+  [[nodiscard]] bool is_removed() const { return is_removed_; }
   // Stops everything that Start() has started. Returns an error if something could not be made
   // durable.
   [[nodiscard]] Status Stop();
@@ -78,6 +80,7 @@ class Member {
   StartMonitor* const start_monitor_;
   const net::SystemClock clock_;
   bool needs_operator_ = false;
+  bool is_removed_ = false;
   Readiness readiness_;
   DataDirectory directory_{config_, &clock_};
   BackupKeys backup_keys_;  // it stays empty without --ca-dir

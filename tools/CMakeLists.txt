@@ -1,3 +1,3 @@
-foreach(folder flags etcd_import keelctl waldump)
+foreach(folder flags keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

@@ -94,6 +94,7 @@ nav:
           - Recovery: docs/reference/recovery.md
           - Unattended restores: docs/reference/unattended_restore.md
           - etcd's ways to restore: docs/reference/etcd_restores.md
+          - Taking over from a single etcd: docs/reference/takeover.md
       - Tools:
           - keelctl: docs/reference/keelctl.md
           - keel-sandbox: docs/reference/sandbox.md
@@ -118,6 +119,7 @@ nav:
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md
       - The purge: docs/design/purge.md
+      - The takeover of etcd's directory: docs/design/takeover.md
       - Large and old stores: docs/design/growth.md
       - Formats:
           - The log: docs/design/wal_format.md

@@ -174,10 +174,18 @@ Status ChooseDataDirectory(Config* config) {
   config->data_dir = config->name + ".keel";
   if (::access(config->data_dir.c_str(), F_OK) == 0) return {};
   const std::string old = config->name + ".etcd";
-  for (const auto& path : {old, "/" + old, "/var/lib/etcd/" + old, std::string("/bitnami/etcd")}) {
+  // Only this one is where etcd itself would look.
+  if (config->takes_over && ::access(old.c_str(), F_OK) == 0) {
+    config->data_dir = old;
+    return {};
+  }
+  for (const std::string& path :
+       {old, "/" + old, "/var/lib/etcd/" + old, std::string("/bitnami/etcd/data"),
+        std::string("/bitnami/etcd")}) {
     if (::access(path.c_str(), F_OK) != 0) continue;
     return InvalidArgument("--data-dir is not set, and " + path +
-                           " may hold etcd's data: set it as docs/guides/replace_etcd.md shows");
+                           " may hold etcd's data: set it, or ETCD_DATA_DIR, to the directory that "
+                           "etcd has used (docs/guides/replace_etcd.md)");
   }
   return {};
 }

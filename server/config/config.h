@@ -51,9 +51,12 @@ struct Config {
   std::vector<std::string> listen_peer_urls;
   std::vector<std::string> initial_advertise_peer_urls;
   bool insecure = false;
+  bool takes_over = false;  // may convert a data directory of etcd
 
   // ---- the cluster ----
   bool joins = false;  // --initial-cluster-state existing
+  // The name of a variable that gives root a password in Bitnami's image; empty: none is set.
+  std::string root_password_variable;
   std::string token;
   struct Repairs {
     bool force_new_cluster = false;

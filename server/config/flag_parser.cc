@@ -334,19 +334,23 @@ Status ReadYaml(const document::Value& map, const std::string& path, const std::
   return {};
 }
 
-// As in etcd, the file replaces all other flags and variables. --insecure stays unless the file
-// sets it, so that a file that was written for etcd needs no change.
+// These flags stay unless the file sets them, so that a file of etcd needs no change.
+bool SurvivesConfigFile(const std::string& name) {
+  return name == "insecure" || name == "take_over";
+}
+
+// As in etcd, the file replaces all other flags and variables.
 Status ReadConfigFile(const std::string& path, const Environment& environment, Notes* notes) {
   std::string ignored;
   for (const Flag& flag : Flags()) {
-    if (flag.is_default || flag.name == "config_file" || flag.name == "insecure") continue;
+    if (flag.is_default || flag.name == "config_file" || SurvivesConfigFile(flag.name)) continue;
     ignored += ' ' + WithDashes(flag.name);
     gflags::SetCommandLineOption(flag.name.c_str(), flag.default_value.c_str());
   }
   Environment kept;
   for (const auto& [variable, value] : environment) {
     const std::string name = NameOfVariable(variable);
-    if (name == "insecure") {
+    if (SurvivesConfigFile(name)) {
       kept.emplace(variable, value);
     } else if (!value.empty() && name != "config_file" && FindFlag(name)) {
       ignored += ' ' + variable;
@@ -393,11 +397,17 @@ Result<Config> ParseFlags(const std::vector<std::string>& arguments,
   const auto add_context = [&path](const Status& status) {
     return path.empty()
                ? status
-               : status.WithContext(path + ", which replaces all other flags but --insecure");
+               : status.WithContext(
+                     path + ", which replaces all other flags but --insecure and --take-over");
   };
   if (!config.ok()) return add_context(config.status());
   config->initial_cluster_status = add_context(config->initial_cluster_status);
   config->notes.insert(config->notes.begin(), notes.begin(), notes.end());
+  for (const auto& [variable, value] : environment) {
+    const std::string name = NameOfVariable(variable);
+    if (!value.empty() && (name == "root_password" || name == "root_password_file"))
+      config->root_password_variable = variable;
+  }
   const auto socket = environment.find("NOTIFY_SOCKET");
   if (socket != environment.end()) config->notify_socket = socket->second;
   return config;

@@ -91,6 +91,9 @@ DEFINE_string(initial_advertise_peer_urls, "",
 DEFINE_bool(insecure, false,
             "Member: Serve other machines without TLS: everyone who reaches the ports can read and "
             "write everything.");
+DEFINE_bool(take_over, false,
+            "Member: If --data-dir belongs to a single, stopped etcd, convert it in place; etcd no "
+            "longer starts there. Under the name etcd, the program does this by default.");
 
 DEFINE_string(initial_cluster, "",
               "Cluster: All members with their peer URLs, as NAME=URL,NAME=URL; by default this "
@@ -286,7 +289,7 @@ DEFINE_bool(batch_scheduling, true,
             "Process: Favor throughput over latency under high load (SCHED_BATCH).");
 DEFINE_string(config_file, "",
               "Process: etcd's configuration file (YAML), which replaces all other flags but "
-              "--insecure.");
+              "--insecure and --take-over.");
 DEFINE_choice(metrics, "basic", "extensive",
               "Process: basic, or extensive to add the duration of calls and the CPU time of roles "
               "to /metrics.");
@@ -417,6 +420,7 @@ Result<Config> MakeConfig() {
       .listen_peer_urls = SplitList(FLAGS_listen_peer_urls),
       .initial_advertise_peer_urls = SplitList(FLAGS_initial_advertise_peer_urls),
       .insecure = FLAGS_insecure,
+      .takes_over = FLAGS_take_over,
       .joins = FLAGS_initial_cluster_state == "existing",
       .token = FLAGS_initial_cluster_token,
       .repairs = {FLAGS_force_new_cluster, ParseEntry(FLAGS_void_entry)},

@@ -87,4 +87,9 @@ void Page::Merge(Page page) {
   }
 }
 
+std::string ToLabel(std::string text) {
+  std::ranges::replace_if(text, [](char c) { return c < ' ' || c > 'z' || c == '"'; }, '?');
+  return text;
+}
+
 }  // namespace keel::metrics

@@ -39,4 +39,7 @@ class Page {
   std::vector<prometheus::MetricFamily> families_;
 };
 
+// Replaces the bytes that could make the page unreadable, which a path may contain.
+[[nodiscard]] std::string ToLabel(std::string text);
+
 }  // namespace keel::metrics

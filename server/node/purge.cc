@@ -15,7 +15,8 @@ Result<std::vector<std::string>> ListOtherCopies(FileSystem* files, std::string 
   std::vector<std::string> paths;
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, files->List(directory));
   for (const std::string& name : names) {
-    if (name == "next" || name == kRestoringName || name.starts_with(kSetAsidePrefix))
+    if (name == "next" || name == kRestoringName || name == kOldEtcdName ||
+        name.starts_with(kSetAsidePrefix))
       paths.push_back(directory + "/" + name);
   }
   // The member may not be allowed to list its parent.

@@ -14,6 +14,7 @@
 #include "kv/read/table_report.h"
 #include "server/config/flag_reconciler.h"
 #include "server/metrics/call_metrics.h"
+#include "server/node/storage/member_files.h"
 #include "server/process/archive_metrics.h"
 #include "server/process/backup_keys.h"
 #include "server/process/memory_accounts.h"
@@ -24,7 +25,8 @@ namespace {
 
 using PageKind = metrics::Page::Kind;
 
-// These two things are meant for the day on which this host is lost, so they belong elsewhere.
+// The key and the archive are meant for the day on which this host is lost, so they belong
+// elsewhere. etcd's files are out of date.
 void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::Page* page) {
   namespace fs = std::filesystem;
   std::error_code ignored;
@@ -37,6 +39,11 @@ void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::P
   page->Add(
       {"keel_archive_in_data_dir", "1 if the archive is inside this member's data directory."},
       archive.starts_with('/') && resolve(archive).starts_with(resolve(config.data_dir)) ? 1 : 0);
+  const fs::path old_etcd = fs::absolute(config.data_dir, ignored) / node::kOldEtcdName;
+  const bool is_kept = fs::exists(old_etcd, ignored);
+  page->Add(
+      {"keel_old_etcd_files", "1 while etcd's files remain after a takeover, with their path."},
+      is_kept ? 1 : 0, {{"path", is_kept ? metrics::ToLabel(old_etcd.string()) : ""}});
 }
 
 void AddCounter(metrics::Page* page, const std::string& name, const char* help, uint64_t value) {

@@ -21,7 +21,7 @@ TOP_FOLDERS = {
     "tests": "base api net raft wal kv client server tools examples jepsen",
 }
 # The layers within server/, lowest first. A folder may include only the layers before its own.
-SERVER_LAYERS = ("node auth console", "log", "metrics peer", "storage", "backup", "api", "config", "process")
+SERVER_LAYERS = ("node auth console", "log", "metrics peer", "storage", "backup", "api", "config etcd_import", "process")
 SERVER_LAYER_OF = {f"server/{name}": number for number, names in enumerate(SERVER_LAYERS) for name in names.split()}
 SERVER_LAYER_OF["server"] = len(SERVER_LAYERS)
 

@@ -1,6 +1,7 @@
 #include "server/backup/etcd/database.h"
 
 #include <algorithm>
+#include <charconv>
 #include <map>
 #include <set>
 #include <utility>
@@ -114,8 +115,10 @@ Status EtcdDatabase::ReadNumbers() {
   };
   KEEL_RETURN_IF_ERROR(bolt_->ForEach(etcd::kMetaBucket, read));
   KEEL_RETURN_IF_ERROR(bolt_->ForEach(etcd::kAuthBucket, read));
-  return bolt_->ForEach(etcd::kMembersBucket, [this](std::string_view, std::string_view) {
-    ++facts_.members;
+  return bolt_->ForEach(etcd::kMembersBucket, [this](std::string_view key, std::string_view) {
+    uint64_t id = 0;
+    std::from_chars(key.data(), key.data() + key.size(), id, 16);
+    facts_.members.insert(id);
     return Status();
   });
 }

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -33,7 +34,7 @@ class EtcdDatabase {
     Index applied;
     Term applied_term;
     Revision compacted;
-    uint64_t members = 0;  // 0 if Keel has written the file
+    std::set<uint64_t> members;  // none if Keel has written the file
     uint64_t file_bytes = 0;
     std::vector<kv::CopiedLease> leases;
     std::vector<kv::AlarmOp> alarms;

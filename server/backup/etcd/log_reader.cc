@@ -36,7 +36,8 @@ bool HasEmptySector(std::string_view file, size_t begin, size_t end) {
 
 class EtcdLogReader {
  public:
-  explicit EtcdLogReader(Index after) : after_(after) {}
+  EtcdLogReader(Index after, EtcdEntryFilter keeps_data)
+      : after_(after), keeps_data_(std::move(keeps_data)) {}
 
   Status ReadFile(std::string_view file, bool is_last) {
     size_t at = 0;
@@ -78,6 +79,11 @@ class EtcdLogReader {
       return DataLoss("a record has an unknown type");
     }
     if (record.type() == WalRecord::ENTRY) return ReadEntry(record.data());
+    if (record.type() == WalRecord::METADATA) {
+      etcdserverpb::WalMetadata metadata;
+      if (!metadata.ParseFromString(record.data())) return DataLoss("a header cannot be decoded");
+      log_.member = metadata.member();
+    }
     if (record.type() != WalRecord::STATE) return {};
     etcdserverpb::HardState state;
     if (!state.ParseFromString(record.data())) return DataLoss("a state cannot be decoded");
@@ -94,33 +100,58 @@ class EtcdLogReader {
       return DataLoss("entry " + std::to_string(entry.index()) + " does not continue the database");
     }
     log_.entries.resize(earlier);
-    if (entry.index() > after_.value()) log_.entries.push_back(std::move(entry));
+    if (entry.index() <= after_.value()) return {};
+    // Unlike clear_data(), this frees the memory.
+    if (keeps_data_ && !keeps_data_(entry)) std::string().swap(*entry.mutable_data());
+    log_.entries.push_back(std::move(entry));
     return {};
   }
 
   const Index after_;
+  const EtcdEntryFilter keeps_data_;
   EtcdLog log_;
   bool has_crc_ = false;
   uint32_t crc_ = 0;
 };
 
+Result<std::vector<std::string>> ListLogFiles(FileSystem* files, const std::string& directory) {
+  Result<std::vector<std::string>> names = files->List(directory);
+  if (names.ok()) {
+    std::erase_if(*names,
+                  [](const auto& name) { return name.size() != 37 || !name.ends_with(".wal"); });
+    if (!names->empty()) return names;
+  } else if (names.status().code() != Code::kNotFound) {
+    return names;
+  }
+  return NotFound(directory +
+                  " has no files of etcd's log: if etcd has run with --wal-dir, move them there");
+}
+
 }  // namespace
 
-Result<EtcdLog> ReadEtcdLog(FileSystem* files, const std::string& directory, Index after) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files->List(directory));
-  std::erase_if(
-      names, [](const std::string& name) { return name.size() != 37 || !name.ends_with(".wal"); });
-  if (names.empty()) return NotFound(directory + " has no files of etcd's log");
+Result<std::string> ReadEtcdFile(FileSystem* files, const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kSequential));
+  KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, file->SizeBytes());
+  std::string bytes(size_bytes, '\0');
+  KEEL_RETURN_IF_ERROR(file->ReadAt(0, {bytes.data(), bytes.size()}).status());
+  return bytes;
+}
+
+Result<Index> FindEtcdLogBase(FileSystem* files, const std::string& directory) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListLogFiles(files, directory));
+  return Index(std::max<uint64_t>(FirstIndexOf(names.front()).value(), 1) - 1);
+}
+
+Result<EtcdLog> ReadEtcdLog(FileSystem* files, const std::string& directory, Index after,
+                            const EtcdEntryFilter& keeps_data) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListLogFiles(files, directory));
   size_t first = names.size() - 1;
   while (first > 0 && FirstIndexOf(names[first]) > after) --first;
-  EtcdLogReader reader(after);
+  EtcdLogReader reader(after, keeps_data);
   const std::string advice = "; restore another member or a snapshot";
   for (size_t i = first; i < names.size(); ++i) {
     const std::string path = directory + "/" + names[i];
-    KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kSequential));
-    KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, file->SizeBytes());
-    std::string bytes(size_bytes, '\0');
-    KEEL_RETURN_IF_ERROR(file->ReadAt(0, {bytes.data(), bytes.size()}).status());
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, ReadEtcdFile(files, path));
     if (const Status read = reader.ReadFile(bytes, i + 1 == names.size()); !read.ok()) {
       return DataLoss(path + " is damaged: " + std::string(read.message()) + advice);
     }

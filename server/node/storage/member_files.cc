@@ -29,13 +29,6 @@ constexpr std::pair<std::string_view, std::string_view> kUnfinishedFiles[] = {
 
 std::string VersionPrefix() { return std::string(magic::kDirectory) + " "; }
 
-bool IsPartOfUnfinished(const std::string& name) {
-  if (name == "LOCK" || name == "kv" || name == "lost+found") return true;
-  if (name.starts_with(kSetAsidePrefix)) return true;
-  return std::any_of(std::begin(kUnfinishedFiles), std::end(kUnfinishedFiles),
-                     [&](const auto& file) { return file.first == name; });
-}
-
 void ReadArchiveFields(ByteReader* reader, MemberRecord* record) {
   uint8_t needs_archive = 0;
   std::string_view address;
@@ -50,6 +43,12 @@ void ReadArchiveFields(ByteReader* reader, MemberRecord* record) {
 }
 
 }  // namespace
+
+bool IsPartOfFirstStart(const std::string& name) {
+  return name == "LOCK" || name.starts_with(kSetAsidePrefix) ||
+         std::ranges::any_of(kUnfinishedFiles,
+                             [&](const auto& file) { return file.first == name; });
+}
 
 Status SyncParentOf(FileSystem* files, const std::string& directory) {
   Status synced = files->SyncDirectory(DirectoryOf(directory));
@@ -237,15 +236,11 @@ Status MemberFiles::CheckUnfinished() {
   KEEL_ASSIGN_OR_RETURN(const auto names, files_->List(options_.directory));
   const auto refuse = [this](const std::string& what) {
     return FailedPrecondition(options_.directory + " contains " + what +
-                              ", so it is not a data directory of Keel: set --data-dir to an empty "
-                              "directory. Keel has changed nothing in it");
+                              ", but no VERSION, so it is not a data directory of Keel: check "
+                              "--data-dir. If a member has lost files here, replace it (keelctl "
+                              "member replace), or restore a backup. Keel has changed nothing");
   };
-  const bool has_member = std::find(names.begin(), names.end(), "member") != names.end();
-  if (const auto inside = files_->List(PathOf("member")); has_member && inside.ok()) {
-    const bool is_etcd = std::find(inside->begin(), inside->end(), "snap") != inside->end();
-    if (!is_etcd) return refuse("a directory \"member\"");
-    return refuse("etcd's data (docs/guides/replace_etcd.md shows how to take it along)");
-  }
+  if (files_->List(PathOf("member")).ok()) return refuse("a directory \"member\"");
   if (std::find(names.begin(), names.end(), kRestoringName) != names.end()) {
     return FailedPrecondition(
         options_.directory +
@@ -256,8 +251,13 @@ Status MemberFiles::CheckUnfinished() {
     return FailedPrecondition(options_.directory +
                               " is in the middle of a restore or a join: repeat that command");
   }
-  const auto foreign = std::find_if_not(names.begin(), names.end(), IsPartOfUnfinished);
-  if (foreign != names.end()) return refuse(*foreign + " and no VERSION");
+  // A restore fills kv/ before it creates the member.
+  for (const std::string name : {"wal", "applying", "stopped", "forced"}) {
+    if (std::ranges::count(names, name) == 0) continue;
+    Result<std::vector<std::string>> inside = files_->List(PathOf(name));
+    if (inside.ok()) std::erase(*inside, "lost+found");
+    if (!inside.ok() || !inside->empty()) return refuse("\"" + name + "\"");
+  }
   for (const auto& [name, begin] : kUnfinishedFiles) {
     if (std::find(names.begin(), names.end(), name) == names.end()) continue;
     KEEL_ASSIGN_OR_RETURN(const bool is_keel_file, IsWrittenByKeel(std::string(name), begin));

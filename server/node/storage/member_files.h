@@ -12,6 +12,8 @@
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   next/ before-TIME/
 //             the new and the old member of a restore (server/backup/restore/data_exchange.h)
+//   keel-takeover/ old-etcd/
+//             the new member of a takeover, and etcd's files (docs/design/takeover.md)
 //   rehearsal/
 //             the scratch copy of a running rehearsal (server/backup/rehearsal/rehearsal.h)
 //   start_reserve
@@ -37,6 +39,7 @@ namespace keel::node {
 
 inline constexpr char kRestoringName[] = "restoring";
 inline constexpr char kSetAsidePrefix[] = "before-";
+inline constexpr char kOldEtcdName[] = "old-etcd";
 
 // How far the member has come in joining a cluster.
 enum class MemberPhase : uint8_t {
@@ -72,6 +75,9 @@ struct MemberRecord {
 // user may not read the parent: somebody else has created the directory then.
 [[nodiscard]] Status SyncParentOf(FileSystem* files, const std::string& directory);
 
+// Returns whether an interrupted first start, or a command that prepares one, may leave this name.
+[[nodiscard]] bool IsPartOfFirstStart(const std::string& name);
+
 // Checks `version`, the text of the file VERSION. Returns FAILED_PRECONDITION if the directory has
 // another format, and DATA_LOSS if the text is damaged.
 [[nodiscard]] Status CheckDirectoryFormat(std::string_view version, const std::string& directory);
@@ -90,8 +96,8 @@ class MemberFiles {
     uint64_t wall_ms = 0;
   };
   // Opens a member's directory, or creates one. Returns FAILED_PRECONDITION if the directory
-  // contains something else, another format, or a member of another cluster; UNAVAILABLE if another
-  // node uses it; DATA_LOSS if the member record or the vote is damaged.
+  // contains parts of a member, another format, or a member of another cluster; UNAVAILABLE if
+  // another node uses it; DATA_LOSS if the member record or the vote is damaged.
   [[nodiscard]] static Result<std::unique_ptr<MemberFiles>> Open(FileSystem* files,
                                                                  const Options& options);
   // Returns the record, or the error that Open() would find in the directory's files. It neither
@@ -132,8 +138,8 @@ class MemberFiles {
 
   [[nodiscard]] Status Make(NodeId member);
   [[nodiscard]] Status RemoveVersion();
-  // Returns FAILED_PRECONDITION unless the directory contains only files that an interrupted first
-  // start leaves behind.
+  // Returns FAILED_PRECONDITION if the directory has more files of a member than an interrupted
+  // first start leaves behind, or other files under their names.
   [[nodiscard]] Status CheckUnfinished();
   [[nodiscard]] Status ClearUnfinished();
   [[nodiscard]] Result<bool> IsWrittenByKeel(const std::string& name, std::string_view begin);

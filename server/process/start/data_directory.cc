@@ -9,6 +9,7 @@
 #include "base/log_throttle.h"
 #include "server/log/log.h"
 #include "server/process/start/start_check.h"
+#include "server/process/start/takeover.h"
 #include "server/storage/disk_space.h"
 
 namespace keel::server {
@@ -34,8 +35,18 @@ Result<encryption::DirectoryOptions> DataDirectory::Prepare(Inbox* inbox) {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " is a file: choose a directory; keeld creates it if necessary");
   }
+  KEEL_RETURN_IF_ERROR(CheckDirectoryAccess(config_));
   const auto must_stop = [inbox] { return inbox->TakeFor({}).has_value(); };
+  // The keys can be checked only once the files are in their places.
+  Takeover takeover(config_, &disk_);
+  if (takeover.IsUnfinished()) KEEL_RETURN_IF_ERROR(takeover.Finish());
   KEEL_ASSIGN_OR_RETURN(encryption::DirectoryOptions keys, LoadDirectoryKeys(config_, must_stop));
+  if (takeover.FindsEtcd()) {
+    KEEL_RETURN_IF_ERROR(
+        takeover.Run({.clock = clock_, .encryption_key = keys.key, .must_stop = must_stop}));
+  }
+  KEEL_ASSIGN_OR_RETURN(const bool is_made, IsMade());
+  KEEL_RETURN_IF_ERROR(is_made ? takeover.CheckNotGivenBack() : InspectMember(config_).status());
   error.clear();
   if (directory.has_parent_path())
     std::filesystem::create_directories(directory.parent_path(), error);

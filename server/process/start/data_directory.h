@@ -32,9 +32,9 @@ class DataDirectory {
   DataDirectory(const DataDirectory&) = delete;
   DataDirectory& operator=(const DataDirectory&) = delete;
 
-  // Loads the master keys and checks that they open the directory. Only then it creates the
-  // directory's parents. Returns the keys, for StartEncryption(). An event in `inbox` interrupts
-  // the command that prints a key.
+  // Loads the master keys and checks that they open the directory. Only then it takes over etcd's
+  // data there, or creates the directory's parents. Returns the keys, for StartEncryption(). An
+  // event in `inbox` interrupts the takeover, and the command that prints a key.
   [[nodiscard]] Result<encryption::DirectoryOptions> Prepare(Inbox* inbox);
   // Returns whether an earlier start has created the directory.
   [[nodiscard]] Result<bool> IsMade();

@@ -69,7 +69,9 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
   const std::vector<node::MemberInfo>& members = config_.initial_members;
   witnesses_ = members;
   const bool is_new = files->record().phase == node::MemberPhase::kNew;
-  Status agreed = is_new && members.size() == 1 ? CheckNobodyCalls() : Status();
+  Status agreed = is_new ? RefuseRootPassword(config_) : Status();
+  needs_operator_ = !agreed.ok();
+  if (agreed.ok() && is_new && members.size() == 1) agreed = CheckNobodyCalls();
   if (agreed.ok()) agreed = Agree(members, files);
   if (agreed.code() != Code::kFailedPrecondition) return agreed;
   if (files->record().phase != node::MemberPhase::kNew) return agreed;

@@ -22,7 +22,8 @@
 #include "net/tls/own_certificate.h"
 #include "server/backup/s3/address.h"
 #include "server/config/free_ports.h"
-#include "server/node/storage/member_files.h"
+#include "server/process/start/other_data.h"
+#include "server/process/start/takeover.h"
 
 namespace keel::server {
 
@@ -139,16 +140,19 @@ Status CheckDataPermissions(const Config& config) {
 
 Status CheckMemberFiles(const Config& config, const Config* running) {
   PosixFileSystem disk;
-  KEEL_ASSIGN_OR_RETURN(const auto record,
-                        node::MemberFiles::Inspect(
-                            &disk, {.directory = config.data_dir, .cluster_token = config.token}));
+  const Takeover takeover(config, &disk);
+  if (running == nullptr && takeover.FindsEtcd()) return takeover.Check();
+  if (running == nullptr && takeover.IsUnfinished()) return {};
+  KEEL_ASSIGN_OR_RETURN(const auto record, InspectMember(config));
   if (!record.has_value()) {
     const bool has_founded =
         config.has_own_ca() && config.joins && config.initial_members.size() == 1;
-    if (running == nullptr) return has_founded ? RefuseLostMember(config.name) : Status();
+    if (running == nullptr)
+      return has_founded ? RefuseLostMember(config.name) : RefuseRootPassword(config);
     return FailedPrecondition(config.data_dir +
                               " does not hold the data of the running member: correct --data-dir");
   }
+  KEEL_RETURN_IF_ERROR(takeover.CheckNotGivenBack());
   KEEL_RETURN_IF_ERROR(
       node::CheckVersion(record->config, config.program_version.version_max).status());
   // The record of a member that has joined may not have its name yet.
@@ -240,6 +244,25 @@ bool RunStartCheck(const Config& config, const ConfigReader& read_config) {
   return problems.empty();
 }
 
+Status CheckDirectoryAccess(const Config& config) {
+  struct stat directory{};
+  if (::stat(config.data_dir.c_str(), &directory) != 0) return {};
+  Status usable = CheckPermission(config.data_dir, R_OK | W_OK | X_OK);
+  if (usable.code() != Code::kPermissionDenied || directory.st_uid == ::geteuid()) return usable;
+  const std::string owner = directory.st_uid == 0 ? "root" : std::to_string(directory.st_uid);
+  return usable.WithMessage(std::string(usable.message()) + ": run keeld as its owner (`user: " +
+                            owner + "` in a compose file), or change the owner");
+}
+
+Result<std::optional<node::MemberRecord>> InspectMember(const Config& config) {
+  PosixFileSystem disk;
+  KEEL_ASSIGN_OR_RETURN(std::optional<node::MemberRecord> record,
+                        node::MemberFiles::Inspect(
+                            &disk, {.directory = config.data_dir, .cluster_token = config.token}));
+  if (!record.has_value()) KEEL_RETURN_IF_ERROR(CheckNoOtherData(&disk, config.data_dir));
+  return record;
+}
+
 Result<encryption::DirectoryOptions> LoadDirectoryKeys(const Config& config,
                                                        const std::function<bool()>& must_stop) {
   PosixFileSystem disk;
@@ -270,6 +293,17 @@ Status RefuseLostMember(const std::string& name) {
       " has run before, but its data directory is empty: if its disk is lost, run `keelctl token "
       "create` on another member, and here the command that it prints, with --replace " +
       name);
+}
+
+// A member that joins or restores gets the users of its cluster or backup.
+Status RefuseRootPassword(const Config& config) {
+  if (config.root_password_variable.empty() || config.joins || !config.restore_from.empty())
+    return {};
+  return FailedPrecondition(
+      config.root_password_variable +
+      " is set, but Keel creates no user from it, so the new cluster would be open to everyone: "
+      "remove the variable, start the member where only you can reach it, and run `keelctl user "
+      "add root` and `keelctl auth enable`");
 }
 
 Status CheckFileLimit(const Config& config) {

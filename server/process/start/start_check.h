@@ -5,12 +5,14 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/result.h"
 #include "net/io/event_loop.h"
 #include "server/config/config.h"
+#include "server/node/storage/member_files.h"
 #include "server/storage/encryption/data_directory.h"
 
 namespace keel::server {
@@ -38,6 +40,10 @@ struct StartCheckOptions {
 
 // ---- the steps that a real start shares with the check ----
 
+// Fails if the data directory exists, and this user may not write to it.
+[[nodiscard]] Status CheckDirectoryAccess(const Config& config);
+// Returns the record of the directory's member, or nothing if a new member may start there.
+[[nodiscard]] Result<std::optional<node::MemberRecord>> InspectMember(const Config& config);
 // Loads the master keys, and checks that they open the data directory.
 [[nodiscard]] Result<encryption::DirectoryOptions> LoadDirectoryKeys(
     const Config& config, const std::function<bool()>& must_stop);
@@ -45,6 +51,9 @@ struct StartCheckOptions {
 [[nodiscard]] Status CheckMemberName(const Config& config, const node::MemberInfo* self);
 // The error for a member of `keelctl cluster init` or `cluster join` whose data is gone.
 [[nodiscard]] Status RefuseLostMember(const std::string& name);
+// For a member without data: fails if it would found an empty cluster, although its environment
+// promises a password for root.
+[[nodiscard]] Status RefuseRootPassword(const Config& config);
 [[nodiscard]] Status CheckFileLimit(const Config& config);
 
 }  // namespace keel::server

@@ -2,8 +2,6 @@
 
 #include <pthread.h>
 
-#include <algorithm>
-
 #include "base/text.h"
 #include "net/io/system_clock.h"
 #include "server/log/log.h"
@@ -82,9 +80,7 @@ void StartMonitor::Report(const std::vector<StartProblem>& problems) {
     reasons.push_back(problem.reason);
     public_reasons.push_back(problem.public_reason);
   }
-  std::string label = Join(public_reasons, "; ");
-  // A path may contain bytes that would make the page of metrics unreadable.
-  std::ranges::replace_if(label, [](char c) { return c < ' ' || c > 'z' || c == '"'; }, '?');
+  std::string label = metrics::ToLabel(Join(public_reasons, "; "));
   {
     const MutexLock lock(&mutex_);
     if (is_stopping_) return;

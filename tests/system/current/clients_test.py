@@ -98,6 +98,15 @@ def test_etcd3_py_passes(build_dir, tested, run_pytest, monkeypatch):
     run_pytest("current/etcd3_py_cases.py", python=program)
 
 
+@pytest.mark.parametrize("release", ["v3.5", "v3.6", "v3.7"])
+def test_takeover_passes(go, build_dir, tested, run_pytest, release):
+    etcd, releases = newest.build_program(go, build_dir, "etcd", newest.ETCD, newest.ETCD, release=release)
+    etcdutl, _ = newest.build_program(go, build_dir, "etcdutl", newest.ETCDUTL, release=release)
+    tested.append(releases)
+    without_v2 = [] if release == "v3.5" else ["-k", "not v2_api"]  # later releases cannot write such keys
+    run_pytest("migration/takeover_test.py", f"--program=etcd={etcd}", f"--program=etcdutl={etcdutl}", *without_v2)
+
+
 def test_migration_passes(go, build_dir, tested, run_pytest):
     etcd, releases = newest.etcd(go, build_dir)
     etcdutl, _ = newest.build_program(go, build_dir, "etcdutl", newest.ETCDUTL)

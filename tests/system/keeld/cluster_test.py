@@ -376,7 +376,7 @@ def test_foreign_directories_are_refused(cluster):
     """keeld rejects a directory that is not its own and does not change it."""
     member = cluster.members[0]
     os.makedirs(os.path.join(member.data_dir, "member", "snap"))
-    refused(member, "etcd's data (docs/guides/replace_etcd.md")
+    refused(member, "keeld --take-over")
     assert os.listdir(member.data_dir) == ["member"], "the directory is unchanged"
     shutil.rmtree(member.data_dir)
     with open(member.data_dir, "w", encoding="utf-8") as file:
@@ -384,9 +384,8 @@ def test_foreign_directories_are_refused(cluster):
     refused(member, "is a file")
     os.remove(member.data_dir)
     os.makedirs(member.data_dir)
-    with open(os.path.join(member.data_dir, 'a "b"'), "w", encoding="utf-8"):
-        pass
-    refused(member, r'contains a \"b\" and no VERSION')
+    (member.data_dir / 'a "b"').write_text("keel.snp")
+    refused(member, r'a \"b\" holds data of etcd or Keel')
     (member.data_dir / "VERSION").write_text("keel 3\n")
     refused(member, "has a format from before Keel's first published version")
     assert sorted(os.listdir(member.data_dir)) == ["VERSION", 'a "b"'], "the directory is unchanged"

@@ -172,38 +172,40 @@ def project(host, tmp_path):
     print(host(f"cd {tmp_path}; docker compose logs --tail=30; docker compose down --volumes"))
 
 
-def test_the_image_replaces_that_of_etcd_and_keeps_the_data(project, tmp_path):
+def test_the_image_replaces_that_of_etcd_and_keeps_the_data_both_ways(project, tmp_path):
     [changed] = [block.text for block in pages.read(SWAP_GUIDE) if block.language == "yaml"]
     save, restore = (block.script for block in shell_blocks(SWAP_GUIDE, __file__))
-    stock = re.sub(r".*# new\n", "", changed).replace(IMAGE, "etcd").replace("/etcd/keel", "/etcd")
-    compose, volume = tmp_path / "compose.yaml", tmp_path / "volumes/etcd"
-    volume.mkdir(parents=True)
+    stock = re.sub(r".*# new.*\n", "", changed).replace(IMAGE, "etcd")
+    compose = tmp_path / "compose.yaml"
+    (tmp_path / "volumes/etcd").mkdir(parents=True)
     for program in ("etcd", "etcdctl"):
         shutil.copy(program_path(program), tmp_path)
     (tmp_path / "Dockerfile").write_text(ETCD_IMAGE)
-    compose.write_text(stock)
-    project("buildah build --isolation=chroot --pull-never --tag=etcd .; docker compose up --wait")
+
+    def start(text):
+        compose.write_text(text)
+        project("docker compose up --wait")
+
+    def read_keys():
+        return json.loads(project("docker compose exec etcd etcdctl get --prefix by-dev/ -w json"))["kvs"]
+
+    project("buildah build --isolation=chroot --pull-never --tag=etcd .")
+    start(stock)
     project("docker compose exec etcd etcdctl put by-dev/meta kept")
-
-    def read_key():
-        return json.loads(project("docker compose exec etcd etcdctl get by-dev/meta -w json"))["kvs"]
-
-    def read_files_of_etcd():
-        return {path: path.read_bytes() for path in volume.glob("member/*/*")}
-
-    key = read_key()
-    project(save)
-    files = read_files_of_etcd()
-    compose.write_text(changed.replace("/etcd/keel", "/etcd"))
-    assert SWAP_GUIDE in project("docker compose run --rm etcd 2>&1 || true")
-    compose.write_text(changed)
-    assert "by-dev/meta" in project(restore)
+    keys = read_keys()
+    compose.write_text(re.sub(r".*user: root.*\n", "", changed))
+    assert "`user: root`" in project("docker compose run --rm etcd 2>&1 || true")
+    start(changed)
     assert "keeld" in project("docker compose exec etcd /usr/local/bin/etcd --version")
-    assert read_key() == key
-    assert files and read_files_of_etcd() == files
+    assert read_keys() == keys
+    project("docker compose exec etcd etcdctl put by-dev/later kept")
+    keys = read_keys()
+    project(save)
     compose.write_text(stock)
-    project("docker compose up --wait")
-    assert read_key() == key
+    assert project("docker compose run --rm etcd >&2 || echo refused") == "refused"
+    project(restore.replace("etcdutl", "etcdctl"))
+    start(stock.replace("--data-dir /etcd", "--data-dir /etcd/restored"))
+    assert read_keys() == keys
 
 
 @pytest.mark.parametrize("volume", ["/bitnami/etcd", "/var/lib/etcd/default.etcd", "/default.etcd"])
@@ -215,7 +217,7 @@ def test_a_volume_at_the_default_place_of_another_image_is_not_ignored(project, 
     compose = {"services": {"etcd": service}, "volumes": {"data": {}}}
     (tmp_path / "compose.yaml").write_text(json.dumps(compose))  # JSON is YAML
     assert SWAP_GUIDE in project("docker compose run --rm etcd 2>&1 || true")
-    variables["ETCD_DATA_DIR"] = f"{volume}/keel"
+    variables["ETCD_DATA_DIR"] = volume
     (tmp_path / "compose.yaml").write_text(json.dumps(compose))
     assert "healthy" in project("docker compose up --wait; docker compose exec etcd etcdctl --endpoints=etcd:2379 endpoint health 2>&1")
 

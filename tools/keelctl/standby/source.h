@@ -15,8 +15,8 @@
 #include "base/fs/posix_file_system.h"
 #include "keel/watch.h"
 #include "net/io/system_clock.h"
+#include "server/etcd_import/store_image.h"
 #include "server/storage/encryption/encrypted_files.h"
-#include "tools/etcd_import/store_image.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 

@@ -31,6 +31,7 @@ const Example kExamples[] = {
     {"listen-peer-urls", "http://127.0.0.1:1", ","},
     {"initial-advertise-peer-urls", "http://10.0.0.1:1", "http://10.0.0.1:0"},
     {"insecure", "true", "maybe"},
+    {"take-over", "true", "maybe"},
     {"initial-cluster", "default=http://127.0.0.1:2380", "http://127.0.0.1:2380"},
     {"initial-cluster-state", "new", "old"},
     {"initial-cluster-token", "t"},

@@ -165,7 +165,7 @@ TEST(Flags, ErrorsInTheConfigurationFileNameTheLine) {
       {"name: a\nname: b\n", "occurs twice"},
       {"- name\n", "want one flag per line"},
       {"listen-client-urls: http://0.0.0.0:1\n",
-       "which replaces all other flags but --insecure: --listen-client-urls"},
+       "which replaces all other flags but --insecure and --take-over: --listen-client-urls"},
   };
   for (const auto& [text, words] : cases) {
     const ConfigFile file(text);

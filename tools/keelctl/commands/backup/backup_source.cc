@@ -10,7 +10,7 @@
 #include "server/backup/archive/verify.h"
 #include "server/backup/restore/access_changes.h"
 #include "server/backup/s3/address.h"
-#include "tools/etcd_import/etcd_restore.h"
+#include "server/etcd_import/etcd_restore.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/setup/ca.h"
@@ -247,6 +247,8 @@ Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions opti
                               .bump_revision = options.bump_revision,
                               .skips_hash_check = context_.flags().Switch("skip-hash-check")}));
     outcome.member = restored.member;
+    if (const auto warning = restore::WarnOfV2Keys(&files_, address_))
+      context_.terminal().Note(*warning);
   } else if (!archive_.has_value()) {
     KEEL_ASSIGN_OR_RETURN(outcome.member, restore::Restore(options));
     context_.terminal().Note(

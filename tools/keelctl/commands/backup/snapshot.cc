@@ -14,7 +14,7 @@
 #include "server/backup/s3/address.h"
 #include "server/backup/snapshot_check.h"
 #include "server/backup/snapshot_reader.h"
-#include "tools/etcd_import/etcd_restore.h"
+#include "server/etcd_import/etcd_restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
@@ -74,6 +74,11 @@ Result<std::string> FindCurrentMember(CommandContext& context) {
 }
 
 ExitCode SaveDataDirectory(CommandContext& context) {
+  if (RunsAsEtcdctl()) {
+    return context.Fail(ExitCode::kBadFeature,
+                        "only a running member can be saved in etcd's format: start the member, or "
+                        "run `keelctl snapshot save` with --data-dir for a file in Keel's format");
+  }
   const std::string& path = context.words()[0];
   const auto member_key = MemberKeyOf(context);
   if (!member_key.ok()) return context.Fail(ExitCode::kIo, member_key.status().message());
@@ -142,7 +147,7 @@ ExitCode RunSnapshotSave(CommandContext& context) {
   const Status status = ReceiveSnapshot({.calls = &calls,
                                          .terminal = &context.terminal(),
                                          .bytes_per_s = *rate,
-                                         .wants_chunks = true},
+                                         .wants_chunks = !RunsAsEtcdctl()},
                                         &saving);
   if (!status.ok()) {
     if (backup::IsUrl(path) && saving.has_failed())
@@ -156,6 +161,10 @@ ExitCode RunSnapshotSave(CommandContext& context) {
     context.terminal().Note(
         std::string("the member has no leader, so the snapshot may lack acknowledged writes; ") +
         kSaveOffline);
+  }
+  if (RunsAsEtcdctl()) {
+    context.terminal().Note(
+        "the file has etcd's format, without Keel's settings; `keelctl snapshot save` keeps them");
   }
   return ReportSaved(context, path);
 }
@@ -305,6 +314,8 @@ Result<restore::Restored> RestoreAny(CommandContext& context,
   if (flags.IsSet("bump-revision")) options.bump_revision = member.bump_revision;
   if (flags.IsSet("mark-compacted")) options.mark_compacted = member.mark_compacted;
   KEEL_ASSIGN_OR_RETURN(const restore::RestoredEtcd restored, restore::RestoreEtcd(options));
+  if (const auto warning = restore::WarnOfV2Keys(member.files, member.snapshot))
+    context.terminal().Note(*warning);
   if (restored.applied_entries != 0) {
     context.terminal().Note("applied " + std::to_string(restored.applied_entries) +
                             " requests from etcd's log that its database lacked");
@@ -377,6 +388,10 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
               "\nThe new cluster starts at revision " + std::to_string(restored->revision.value()) +
               ". Start it with --name=" + options.name + " --data-dir=" + options.data_dir +
               " --initial-cluster-token=" + options.token + "\n");
+  if (RunsAsEtcdctl()) {
+    context.terminal().Note(
+        "this directory is for Keel; to go back to etcd, restore the file with etcd's own etcdutl");
+  }
   return ExitCode::kSuccess;
 }
 
@@ -393,8 +408,9 @@ constexpr Flag kSnapshotSaveFlags[] = {
      "save what is left of a damaged data directory; acknowledged writes may be missing"},
 };
 constexpr std::string_view kSnapshotSaveDetails =
-    "The file has Keel's format, which etcd cannot read; for etcd's, run etcdctl snapshot save.\n"
-    "The file is compressed. It gets its name only when it is complete, synced and verified.\n"
+    "The file has Keel's format, which is compressed, and which etcd cannot read. If keelctl is\n"
+    "started as etcdctl, through a link, it writes etcd's format, which cannot be encrypted.\n"
+    "The file gets its name only when it is complete, synced and verified.\n"
     "In a cluster of `cluster init` it is encrypted, unless the archive is plain or with --plain.\n"
     "It may be s3://BUCKET/NAME, a FIFO, or - for standard output. Of several endpoints, the\n"
     "first one that is up to date is used.\n"

@@ -1,6 +1,8 @@
 #include "tools/keelctl/commands/backup/snapshot_keys.h"
 
 #include <algorithm>
+#include <cerrno>
+#include <string_view>
 #include <utility>
 
 #include "base/fs/posix_file_system.h"
@@ -14,6 +16,13 @@ namespace {
 // Returns whether the command line leaves the choice to the cluster.
 bool FollowsCluster(const FlagValues& flags) {
   return !flags.Switch("plain") && !flags.IsSet("key-file");
+}
+
+Status RefuseEtcdFormat(const std::string& reason) {
+  return FailedPrecondition(
+      reason +
+      ", but `etcdctl snapshot save` writes etcd's format, which cannot be encrypted: run `keelctl "
+      "snapshot save`, or for a file that anybody can read, give --plain and no key");
 }
 
 Result<backup::Keys> ChooseKeysOfFlags(const CommandContext& context) {
@@ -35,6 +44,7 @@ Result<backup::Keys> ChooseCurrentKey(const CommandContext& context,
       (cluster.archive == restore::MemberKeys::Archive::kPlain && !has_flag)) {
     return backup::Keys();
   }
+  if (RunsAsEtcdctl()) return RefuseEtcdFormat("the backups of this cluster are encrypted");
   const api::SealedCa::KeyName& name = *sealed.backup_keys().rbegin();
   backup::Key key = cluster.keys.Find({name.id(), name.check()});
   if (key.bytes.empty() || has_flag) {
@@ -60,7 +70,13 @@ Result<backup::Keys> ChooseCurrentKey(const CommandContext& context,
 
 }  // namespace
 
+bool RunsAsEtcdctl() { return std::string_view(program_invocation_short_name) == "etcdctl"; }
+
 Result<backup::Keys> ChooseKeysOfCluster(CommandContext& context) {
+  for (const std::string flag : {"key-file", "recovery-key"}) {
+    if (RunsAsEtcdctl() && !context.flags().Text(flag).empty())
+      return RefuseEtcdFormat("--" + flag + " is set");
+  }
   if (!FollowsCluster(context.flags())) return ChooseKeysOfFlags(context);
   // A cluster with its own CA always has TLS.
   const auto is_https = [](const std::string& url) { return url.starts_with("https"); };

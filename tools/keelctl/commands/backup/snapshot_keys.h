@@ -9,7 +9,11 @@
 
 namespace keel::ctl {
 
-// For the cluster at the command's endpoints.
+// Returns whether the program was started as `etcdctl`, as it is through the link in the image.
+// Then `snapshot save` writes etcd's format, which cannot be encrypted.
+[[nodiscard]] bool RunsAsEtcdctl();
+
+// For the cluster at the command's endpoints. As etcdctl, it fails where it would return a key.
 [[nodiscard]] Result<backup::Keys> ChooseKeysOfCluster(CommandContext& context);
 // For the member in --data-dir.
 [[nodiscard]] Result<backup::Keys> ChooseKeysOfDirectory(const CommandContext& context,

@@ -58,6 +58,13 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
             .meaning = "if the host is lost or stolen, so is the key that opens the backups",
             .advice = "move the file to a safe place away from these hosts"});
     }
+    if (const std::string path = each.metrics.Label("keel_old_etcd_files", "path"); !path.empty()) {
+      warn({.name = "old-etcd-files",
+            .what = "member " + each.name() + " still has etcd's files in " + Printable(path),
+            .meaning = "they take space, lack all writes since the takeover, and keep deleted "
+                       "keys without encryption",
+            .advice = "delete that directory once you have a backup of Keel"});
+    }
     if (each.metrics.ValueOr("keel_archive_in_data_dir", 0) != 0) {
       warn({.name = "archive-in-data-dir",
             .what = "the archive is inside the data directory of " + each.name(),

@@ -10,9 +10,9 @@
 #include "kv/watch/history_cache.h"
 #include "server/backup/etcd/database.h"
 #include "server/backup/etcd/database_writer.h"
+#include "server/etcd_import/store_image.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/server/backup/backup_world.h"
-#include "tools/etcd_import/store_image.h"
 
 namespace keel::backup {
 namespace {

@@ -46,12 +46,15 @@ TEST(MemberFiles, RefusesTheDirectoryOfAnotherClusterAndSaysWhatToDo) {
   EXPECT_NE(other.status().message().find("--initial-cluster-token"), std::string_view::npos);
 }
 
-TEST(MemberFiles, RefusesADirectoryThatHoldsSomethingElse) {
-  simfs::SimulatedFileSystem files;
-  ASSERT_TRUE(files.CreateDirectory("/d").ok());
-  ASSERT_TRUE(files.OpenWritable("/d/photos", OpenMode::kCreateNew).ok());
-  const auto opened = MemberFiles::Open(&files, {.directory = "/d", .random = 1});
-  EXPECT_EQ(opened.status().code(), Code::kFailedPrecondition);
+TEST(MemberFiles, IgnoresOtherFilesButRefusesPartsOfAMember) {
+  for (const std::string name : {"photos", "wal/segment", "stopped"}) {
+    simfs::SimulatedFileSystem files;
+    for (const char* const path : {"/d", "/d/wal"}) ASSERT_TRUE(files.CreateDirectory(path).ok());
+    ASSERT_TRUE(files.OpenWritable("/d/" + name, OpenMode::kCreateNew).ok());
+    const auto opened = MemberFiles::Open(&files, {.directory = "/d", .random = 1});
+    EXPECT_EQ(opened.status().code(), name == "photos" ? Code::kOk : Code::kFailedPrecondition)
+        << name;
+  }
 }
 
 TEST(MemberFiles, RefusesAnUnfinishedRestore) {

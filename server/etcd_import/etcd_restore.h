@@ -7,8 +7,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 
+#include "kv/store/store.h"
 #include "server/backup/restore/restore.h"
 
 namespace keel::restore {
@@ -21,6 +23,9 @@ struct EtcdRestoreOptions {
   std::optional<bool> mark_compacted;
   bool skips_hash_check = false;
   bool applies_uncommitted = false;
+  bool is_locked = false;  // the caller holds the lock of etcd's database
+  // Sees the complete state, still with etcd's alarms. An error ends the restore.
+  std::function<Status(kv::Store*)> check_state = {};
 };
 
 struct RestoredEtcd {
@@ -31,6 +36,8 @@ struct RestoredEtcd {
 
 // Returns whether `path` is a database or a data directory of etcd.
 [[nodiscard]] bool IsEtcdData(FileSystem* files, const std::string& path);
+// Returns a warning if `path` is a data directory with keys that a restore leaves behind.
+[[nodiscard]] std::optional<std::string> WarnOfV2Keys(FileSystem* files, const std::string& path);
 [[nodiscard]] Result<RestoredEtcd> RestoreEtcd(const EtcdRestoreOptions& options);
 
 }  // namespace keel::restore

@@ -1,4 +1,4 @@
-#include "tools/etcd_import/store_image.h"
+#include "server/etcd_import/store_image.h"
 
 #include <algorithm>
 #include <set>

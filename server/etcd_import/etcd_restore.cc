@@ -1,4 +1,4 @@
-#include "tools/etcd_import/etcd_restore.h"
+#include "server/etcd_import/etcd_restore.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -15,19 +15,37 @@
 #include "kv/store/store.h"
 #include "server/backup/etcd/log_reader.h"
 #include "server/backup/restore/parts.h"
-#include "tools/etcd_import/etcd_request.h"
-#include "tools/etcd_import/store_image.h"
+#include "server/etcd_import/etcd_request.h"
+#include "server/etcd_import/etcd_survey.h"
+#include "server/etcd_import/store_image.h"
 
 namespace keel::restore {
 
 namespace {
 
-constexpr const char* kEtcdDatabasePath = "/member/snap/db";
-constexpr const char* kEtcdLogPath = "/member/wal";
-
 bool IsEtcdDirectory(FileSystem* files, const std::string& path) {
   const Result<bool> exists = files->Exists(path + kEtcdDatabasePath);
   return exists.ok() && *exists;
+}
+
+Status RefuseRunningEtcd(const std::string& path) {
+  return FailedPrecondition("etcd is running on " + path +
+                            ": stop it, restore a snapshot, or use keelctl migrate");
+}
+
+// etcd releases the lock of its database for a moment when it defragments, but never that of its
+// log.
+bool IsLogLocked(FileSystem* files, const std::string& directory) {
+  const auto is_locked = [&directory](const std::string& name) {
+    const int file = ::open((directory + "/" + name).c_str(), O_RDONLY | O_CLOEXEC);
+    if (file < 0) return false;
+    struct flock wanted = {.l_type = F_RDLCK};
+    const bool is_held = ::fcntl(file, F_OFD_GETLK, &wanted) == 0 && wanted.l_type != F_UNLCK;
+    ::close(file);
+    return is_held;
+  };
+  return std::ranges::any_of(files->List(directory).value_or(std::vector<std::string>()),
+                             is_locked);
 }
 
 // Applies commands to a store without a cluster, and hashes them.
@@ -73,7 +91,7 @@ class EtcdRestoration {
     KEEL_RETURN_IF_ERROR(CheckInitialCluster(member_));
     KEEL_RETURN_IF_ERROR(Open());
     const bool is_of_keel =
-        database_->facts().members == 0 && !IsEtcdDirectory(member_.files, member_.snapshot);
+        database_->facts().members.empty() && !IsEtcdDirectory(member_.files, member_.snapshot);
     member_.bump_revision = options_.bump_revision.value_or(is_of_keel ? member_.bump_revision : 0);
     member_.mark_compacted = options_.mark_compacted.value_or(member_.bump_revision != 0);
     KEEL_ASSIGN_OR_RETURN(restored_.member,
@@ -85,14 +103,16 @@ class EtcdRestoration {
   Status Open() {
     const std::string& path = member_.snapshot;
     const bool is_directory = IsEtcdDirectory(member_.files, path);
-    if (is_directory) {
+    if (is_directory && !options_.is_locked) {
       // FileSystem::Lock needs write access, and the directory may be mounted read-only.
       lock_ = ::open((path + kEtcdDatabasePath).c_str(), O_RDONLY | O_CLOEXEC);
-      if (::flock(lock_, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        return FailedPrecondition("etcd is running on " + path +
-                                  ": stop it, restore a snapshot, or use keelctl migrate");
+      if (lock_ < 0 || ::flock(lock_, LOCK_SH | LOCK_NB) != 0) {
+        return errno == EWOULDBLOCK ? RefuseRunningEtcd(path)
+                                    : ErrnoStatus(errno, "lock " + path + kEtcdDatabasePath);
       }
     }
+    if (is_directory && IsLogLocked(member_.files, path + kEtcdLogPath))
+      return RefuseRunningEtcd(path);
     KEEL_ASSIGN_OR_RETURN(
         database_,
         backup::EtcdDatabase::Open({.files = member_.files,
@@ -103,7 +123,7 @@ class EtcdRestoration {
     KEEL_ASSIGN_OR_RETURN(log_,
                           backup::ReadEtcdLog(member_.files, path + kEtcdLogPath, facts.applied));
     // A single member would commit its whole log at its next start.
-    if (facts.members == 1 || options_.applies_uncommitted) return {};
+    if (facts.members.size() == 1 || options_.applies_uncommitted) return {};
     const uint64_t committed = std::max(log_.commit, facts.applied) - facts.applied;
     restored_.uncommitted_entries = log_.entries.size() - committed;
     log_.entries.resize(committed);
@@ -135,6 +155,7 @@ class EtcdRestoration {
     KEEL_RETURN_IF_ERROR(ApplyLog(&local));
     local.store().CloseValueFiles();
     KEEL_RETURN_IF_ERROR(engine->Sync());
+    if (options_.check_state) KEEL_RETURN_IF_ERROR(options_.check_state(&local.store()));
     return OldState{.sum = local.Sum()};
   }
 
@@ -145,11 +166,7 @@ class EtcdRestoration {
       if (!command.has_value()) continue;
       KEEL_ASSIGN_OR_RETURN(const kv::KvError error, local->Apply(*command));
       ++restored_.applied_entries;
-      // etcd has refused the request for the same reasons, except for these two.
-      if (error != kv::KvError::kDuplicateKey && error != kv::KvError::kBadCommand) continue;
-      return FailedPrecondition("Keel cannot repeat entry " + std::to_string(entry.index()) +
-                                " of etcd's log: start etcd once, stop it with SIGTERM, and "
-                                "restore again");
+      KEEL_RETURN_IF_ERROR(CheckOutcome(entry, *command, error));
     }
     return {};
   }
@@ -174,6 +191,16 @@ class EtcdRestoration {
 
 bool IsEtcdData(FileSystem* files, const std::string& path) {
   return IsEtcdDirectory(files, path) || backup::EtcdDatabase::Recognises(files, path);
+}
+
+std::optional<std::string> WarnOfV2Keys(FileSystem* files, const std::string& path) {
+  if (!IsEtcdDirectory(files, path)) return std::nullopt;
+  const Result<EtcdSurvey> survey = SurveyEtcd(files, path, {});
+  if (survey.ok() && survey->v2_keys.empty()) return std::nullopt;
+  return "Keel has no v2 API, so the restore lacks " +
+         (survey.ok()
+              ? survey->DescribeV2Keys()
+              : "any keys of it. They cannot be listed: " + std::string(survey.status().message()));
 }
 
 Result<RestoredEtcd> RestoreEtcd(const EtcdRestoreOptions& options) {

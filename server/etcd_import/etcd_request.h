@@ -12,5 +12,9 @@ namespace keel::restore {
 // Returns nothing if the entry has no effect on this store.
 [[nodiscard]] Result<std::optional<kv::Command>> ToCommand(const etcdserverpb::RaftEntry& entry,
                                                            const kv::Store& store);
+// Fails unless etcd has certainly had the same outcome as the store. Otherwise an acknowledged
+// write might be missing.
+[[nodiscard]] Status CheckOutcome(const etcdserverpb::RaftEntry& entry, const kv::Command& command,
+                                  kv::KvError error);
 
 }  // namespace keel::restore

@@ -1,8 +1,10 @@
-#include "tools/etcd_import/etcd_request.h"
+#include "server/etcd_import/etcd_request.h"
 
 #include <algorithm>
 #include <string>
+#include <string_view>
 #include <utility>
+#include <variant>
 
 #include "api/keel/kv.pb.h"
 #include "base/text.h"
@@ -21,13 +23,21 @@ constexpr int64_t kEtcdTtlMin = 2;
 
 kv::LeaseId ToLease(int64_t id) { return kv::LeaseId(static_cast<uint64_t>(id)); }
 
+// etcd 3.4 moves the position of its database only with a write.
+constexpr char kHowToFlushLog[] =
+    ": stop the clients, start etcd, put any key, stop it with SIGTERM, and try again";
+
+Status CannotRepeat(const pb::RaftEntry& entry, std::string_view why) {
+  return FailedPrecondition("Keel cannot repeat entry " + std::to_string(entry.index()) +
+                            " of etcd's log (" + std::string(why) + ")" + kHowToFlushLog);
+}
+
 // Returns the hash of a password, which the log has in Base64.
 template <class Request>
 Result<std::string> DecodeHash(const Request& request) {
   if (!request.password().empty()) {
     return FailedPrecondition(
-        "the end of etcd's log sets a password without its hash: start etcd once, stop it with "
-        "SIGTERM, and restore again");
+        std::string("the end of etcd's log sets a password without its hash") + kHowToFlushLog);
   }
   return DecodeBase64(request.hashedpassword()).value_or("");
 }
@@ -98,7 +108,8 @@ Result<MaybeOperation> ToKeyOperation(pb::InternalRaftRequest* from) {
   // etcd logs fields that it does not know, and ignores them. They must not become Keel's.
   from->mutable_txn()->DiscardUnknownFields();
   api::TxnRequest extended;
-  if (!extended.ParseFromString(from->txn().SerializeAsString())) return MaybeOperation();
+  if (!extended.ParseFromString(from->txn().SerializeAsString()))
+    return DataLoss("a transaction in etcd's log cannot be decoded");
   KEEL_ASSIGN_OR_RETURN(kv::TxnOp txn, server_api::ToTxn(&extended));
   return MaybeOperation(std::move(txn));
 }
@@ -109,10 +120,11 @@ Result<std::optional<kv::Command>> ToCommand(const pb::RaftEntry& entry, const k
   const kv::AuthState& auth = store.auth();
   const std::optional<kv::Command> none;
   pb::InternalRaftRequest request;
-  // Requests of the v2 API have another type, and never a header.
-  if (entry.type() != 0 || !request.ParseFromString(entry.data()) || !request.has_header()) {
-    return none;
-  }
+  if (entry.type() != pb::RaftEntry::REQUEST) return none;
+  // SurveyEtcd reads the requests of the v2 API.
+  if (pb::V2Request old; old.ParseFromString(entry.data()) && !old.method().empty()) return none;
+  if (!request.ParseFromString(entry.data())) return CannotRepeat(entry, "it cannot be decoded");
+  if (!request.has_header()) return none;
   if (MaybeOperation op = ToUncheckedOperation(request)) {
     return std::optional(kv::Command{kv::Origin::OfCluster(), std::move(*op)});
   }
@@ -132,6 +144,34 @@ Result<std::optional<kv::Command>> ToCommand(const pb::RaftEntry& entry, const k
     KEEL_ASSIGN_OR_RETURN(op, ToAuthOperation(request));
   }
   return op.has_value() ? std::optional(kv::Command{origin, std::move(*op)}) : none;
+}
+
+Status CheckOutcome(const pb::RaftEntry& entry, const kv::Command& command, kv::KvError error) {
+  using enum kv::KvError;
+  constexpr kv::KvError kAsInEtcd[] = {kNone,
+                                       kKeyNotFound,
+                                       kCompacted,
+                                       kFutureRevision,
+                                       kNoSpace,
+                                       kCorrupt,
+                                       kLeaseNotFound,
+                                       kLeaseExists,
+                                       kLeaseTtlTooLarge,
+                                       kRootUserNotExist,
+                                       kRootRoleNotExist,
+                                       kUserEmpty,
+                                       kUserExists,
+                                       kUserNotFound,
+                                       kRoleEmpty,
+                                       kRoleExists,
+                                       kRoleNotFound,
+                                       kRoleNotGranted,
+                                       kPermissionNotGranted};
+  if (std::ranges::count(kAsInEtcd, error) > 0) return {};
+  // Before 3.7, etcd checks fewer permissions within a transaction than Keel does.
+  if (error == kPermissionDenied && !std::holds_alternative<kv::TxnOp>(command.operation))
+    return {};
+  return CannotRepeat(entry, kv::KvErrorText(error));
 }
 
 }  // namespace keel::restore

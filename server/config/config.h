@@ -131,9 +131,12 @@ struct Config {
   uint64_t slow_request_ms = 0;  // 0: no request is logged
   uint64_t slow_apply_ms = 0;
   uint64_t watch_progress_interval_ms = 0;
-  uint64_t keepalive_min_time_ms = 0;
-  uint64_t keepalive_interval_ms = 0;
-  uint64_t keepalive_timeout_ms = 0;
+  struct Keepalive {
+    uint64_t min_time_ms = 0;
+    uint64_t interval_ms = 0;
+    uint64_t timeout_ms = 0;
+  };
+  Keepalive keepalive;
 
   // ---- this process ----
   uint64_t client_threads = 0;      // 0: depends on the cores

@@ -60,9 +60,9 @@ net::ServerOptions ClientServerOptionsOf(const Config& config,
   net::ServerOptions options;
   net::GrpcServerOptions& grpc = options.session.grpc;
   grpc.http2.streams_max = static_cast<uint32_t>(config.streams_max);
-  grpc.http2.ping_interval_min_us = config.keepalive_min_time_ms * 1000;
-  grpc.http2.keepalive_interval_us = config.keepalive_interval_ms * 1000;
-  grpc.http2.keepalive_timeout_us = config.keepalive_timeout_ms * 1000;
+  grpc.http2.ping_interval_min_us = config.keepalive.min_time_ms * 1000;
+  grpc.http2.keepalive_interval_us = config.keepalive.interval_ms * 1000;
+  grpc.http2.keepalive_timeout_us = config.keepalive.timeout_ms * 1000;
   grpc.http2.connection_queue_bytes_max = config.limits.memory.stream_queues_bytes;
   grpc.requests_bytes_max = config.limits.memory.announced_requests_bytes;
   grpc.answers_bytes_max = config.limits.memory.connection_bytes;

@@ -122,7 +122,7 @@ TEST(Flags, TheConfigurationFileReplacesAllOtherFlags) {
   EXPECT_EQ(config.data_dir, "a.keel");
   EXPECT_EQ(config.election_ms, 2'000u);
   EXPECT_EQ(config.txn_ops_max, 128u);
-  EXPECT_EQ(config.keepalive_timeout_ms, 5'000u) << "a number is a time in nanoseconds";
+  EXPECT_EQ(config.keepalive.timeout_ms, 5'000u) << "a number is a time in nanoseconds";
   EXPECT_EQ(config.watch_progress_interval_ms, 7'000u);
   EXPECT_EQ(config.client_addresses.size(), 2u);
   ASSERT_FALSE(config.notes.empty());

@@ -7,6 +7,8 @@ import socket
 import pytest
 
 from tests.support.adaptive_timeout import wait_for_end
+from tests.support.cluster import PATIENT_CLIENT
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(nodes=2, starts=False)
 
@@ -42,3 +44,26 @@ def test_members_start_one_after_another_and_a_failed_start_does_not_count(clust
 
 def test_a_member_that_finds_no_cluster_to_join_does_not_block_systemctl(cluster, systemd):
     start_unit(systemd, cluster.members[0], "--initial-cluster-state=existing")
+
+
+@pytest.mark.parametrize("runs", [True, False])
+def test_a_removed_member_exits_with_0_and_never_starts_again(cluster, systemd, runs):
+    cluster.new_member("n3")
+    cluster.start()
+    gone = cluster.follower()
+    if not runs:
+        gone.stop()
+    removal = cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "member", "remove", gone.name, endpoints=cluster.others(gone))
+    assert removal.returncode == 0, removal.stderr
+    assert wait_for_end(gone.process, 60) == 0
+    assert ("event=removed" in gone.log()) == runs
+    systemd.close()
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as own:
+        own.bind(str(cluster.directory / "own"))
+        cluster.environment["NOTIFY_SOCKET"] = own.getsockname()
+        before = len(gone.log())
+        gone.start()
+        assert wait_for_end(gone.process, 60) == 0
+        assert "event=removed" in gone.log()[before:] and f"move {gone.data_dir} away" in gone.log()[before:]
+        while select.select([own], [], [], 0)[0]:
+            assert own.recv(100) != b"READY=1", "systemctl start fails"

@@ -165,8 +165,12 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
     purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
-  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{
-      .files = options.files, .sstables = &sstables_, .jobs = jobs_.get(), .clock = options.clock});
+  env_ = std::make_unique<LevelEnv>(
+      LevelEnv::Options{.files = options.files,
+                        .sstables = &sstables_,
+                        .jobs = jobs_.get(),
+                        .clock = options.clock,
+                        .before_compaction_output = options.before_write});
   leveldb::Logger* logger = nullptr;
   (void)env_->NewLogger({}, &logger);
   logger_.reset(logger);

@@ -52,8 +52,10 @@ struct LevelOptions {
   int open_files_max = 500;  // of LevelDB
   size_t open_value_files_max = 250;
   bool compress = true;
-  std::function<Status()> before_write = nullptr;  // an error refuses the write
-  std::shared_ptr<const void> token;               // released when the engine has closed its files
+  // Called before each write, which an error refuses, and on the background thread before each
+  // SSTable that a compaction writes. There an error stops the engine.
+  std::function<Status()> before_write = nullptr;
+  std::shared_ptr<const void> token;  // released when the engine has closed its files
   std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file
 };
 

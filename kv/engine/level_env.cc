@@ -120,9 +120,21 @@ leveldb::Status LevelEnv::NewLog(const std::string& path, leveldb::WritableFile*
   return leveldb::Status::OK();
 }
 
+// LevelDB keeps the log of a full write buffer until it has flushed that buffer. While it opens a
+// database, it flushes the old logs before it has a new one.
+bool LevelEnv::IsFlushPending() const {
+  const MutexLock lock(&mutex_);
+  return logs_.size() != 1;
+}
+
 leveldb::Status LevelEnv::NewWritableFile(const std::string& path, leveldb::WritableFile** result) {
   if (const Status failed = failure(); !failed.ok()) return ToLevel(failed);
   if (EndsWith(path, ".log")) return NewLog(path, result);
+  // A flush is never refused, because LevelDB 1.23 crashes if one fails during a CompactRange.
+  if (options_.before_compaction_output && EndsWith(path, ".ldb") && !IsFlushPending()) {
+    const Status allowed = Latch(options_.before_compaction_output());
+    if (!allowed.ok()) return ToLevel(allowed);
+  }
   auto file = options_.files->OpenAppendable(path, OpenMode::kCreateOrEmpty);
   if (!file.ok()) return ToLevel(file.status());
   const Status named = Latch(options_.files->SyncDirectory(DirectoryOf(path)));

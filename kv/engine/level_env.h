@@ -16,6 +16,7 @@
 #include <leveldb/env.h>
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -55,6 +56,8 @@ class LevelEnv final : public leveldb::Env {
     SSTableFiles* sstables = nullptr;  // writes the MANIFEST
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
+    // Called before a compaction begins another SSTable. An error is final, like a failed write.
+    std::function<Status()> before_compaction_output = nullptr;
   };
   explicit LevelEnv(const Options& options) : options_(options) {}
 
@@ -109,6 +112,7 @@ class LevelEnv final : public leveldb::Env {
 
  private:
   leveldb::Status NewLog(const std::string& path, leveldb::WritableFile** result);
+  [[nodiscard]] bool IsFlushPending() const;
 
   const Options options_;
   mutable Mutex mutex_;

@@ -13,6 +13,9 @@ namespace {
 
 // A count reads keys only at the ends of its range, so it pays for this many at most.
 constexpr uint64_t kCountedKeysChargedMax = 1'000;
+// A preview forgets the keys that it has looked up when they take this much memory.
+constexpr size_t kFoundBytesMax = size_t{4} << 20;
+constexpr size_t kFoundKeyOverheadBytes = 160;
 
 }  // namespace
 
@@ -138,11 +141,19 @@ bool TxnKeys::MayRead(uint64_t value_bytes) const {
 
 Result<std::optional<KeyMetadata>> TxnKeys::FindStored(std::string_view key) const {
   if (pending_ != nullptr) return pending_->FindHead(key);
+  if (const auto found = found_.find(key); found != found_.end()) return found->second;
   const auto stored =
       view_->Walk({.begin = std::string(key)}, next_.Prev(), Direction::kForward, true);
-  if (stored->Next()) return std::optional(stored->record().MetadataAt(stored->mod()));
+  std::optional<KeyMetadata> head;
+  if (stored->Next()) head = stored->record().MetadataAt(stored->mod());
   KEEL_RETURN_IF_ERROR(stored->status());
-  return std::optional<KeyMetadata>();
+  if (found_bytes_ > kFoundBytesMax) {
+    found_.clear();
+    found_bytes_ = 0;
+  }
+  found_.emplace(key, head);
+  found_bytes_ += kFoundKeyOverheadBytes + key.size();
+  return head;
 }
 
 Result<KeyValueView> TxnKeys::VersionOf(const PutOp& op) const {

@@ -10,6 +10,7 @@
 #include "kv/read/read_txn.h"
 #include "kv/snapshot/history_reader.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "kv/store/preview.h"
 #include "kv/store/scrubber.h"
 #include "tests/support/kv/hash_keys.h"
 #include "tests/support/kv/values_fixture.h"
@@ -176,6 +177,24 @@ TEST_F(BulkReadTest, APageOrManyGetsWaitForTheDiskOnceIn64Rows) {
     EXPECT_LE(waits, waits_max);
     EXPECT_TRUE(reader.TakeOutcome() == *ReadTxn(*memory_.store().view(), txn, 0));
   }
+}
+
+TEST_F(BulkReadTest, TheCountsOfAPreviewSearchEachChangedKeyOnce) {
+  constexpr uint64_t kInserts = 200;
+  Apply(TableOp{.name = "t", .indexes = {{{"a"}}}});
+  TxnOp txn{.mode = TxnMode::kPreview};
+  for (uint64_t i = 0; i < kInserts; ++i) {
+    txn.success.emplace_back(InsertOp{.table = "t", .value = R"({"a":1})"});
+    txn.success.emplace_back(QueryOp{.table = "t", .equal = R"({"a":1})", .count_only = true});
+  }
+  const auto view = store_->view();
+  const uint64_t before = RecordsVisited();
+  Preview preview(*view, std::move(txn), 64 << 20);
+  while (!preview.done()) ASSERT_TRUE(preview.Step().ok());
+  const Outcome outcome = preview.TakeOutcome();
+  EXPECT_EQ(std::get<QueryResult>(std::get<TxnResult>(outcome.answer).results.back()).count,
+            kInserts);
+  EXPECT_LT(RecordsVisited() - before, 50 * kInserts);
 }
 
 TEST_F(BulkReadTest, TheRowsThatABatchChangesAreReadTogether) {

@@ -154,13 +154,21 @@ void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
   PullNextOld();
 }
 
+// All streams of a connection may have asked for a read while it was still empty. After a
+// delivery, this runs in a later task, because the gateway has no room until its next turn.
+bool WatchDispatcher::WantsEvents(kv::WatcherId watcher) {
+  WatchTarget* const target = entries_.at(watcher).target;
+  return target != nullptr && target->CheckRoom();
+}
+
 void WatchDispatcher::PullRecent() {
-  while (!recent_pulls_.empty() && entries_.at(recent_pulls_.front()).target == nullptr) {
+  while (!recent_pulls_.empty() && !WantsEvents(recent_pulls_.front())) {
     FinishPull(recent_pulls_.front(), kv::Pulled());
     recent_pulls_.pop_front();
   }
   Batch batch;
   for (size_t i = 0; i < std::min(recent_pulls_.size(), kBatchPullsMax); ++i) {
+    if (i > 0 && !WantsEvents(recent_pulls_[i])) break;
     batch.emplace_back(recent_pulls_[i], entries_.at(recent_pulls_[i]).pull_bytes_max);
   }
   if (batch.empty()) return;
@@ -169,17 +177,16 @@ void WatchDispatcher::PullRecent() {
       FinishPull(recent_pulls_.front(), std::move(pulled));
       recent_pulls_.pop_front();
     }
-    PullRecent();
+    if (recent_pulls_.empty()) return;
+    context_->client_thread().Post([self = shared_from_this()] { self->PullRecent(); });
   });
 }
 
 void WatchDispatcher::PullNextOld() {
   while (old_pull_.IsNone() && !old_pulls_.empty()) {
     const kv::WatcherId watcher = old_pulls_.Pop();
-    Entry& entry = entries_.at(watcher);
-    if (entry.target != nullptr) return StartPull(old_pull_ = watcher);
-    entry.pulling = false;
-    Drop(watcher);
+    if (WantsEvents(watcher)) return StartPull(old_pull_ = watcher);
+    FinishPull(watcher, kv::Pulled());
   }
 }
 
@@ -187,8 +194,10 @@ void WatchDispatcher::StartPull(kv::WatcherId watcher) {
   PullInTurn({{watcher, entries_.at(watcher).pull_bytes_max}}, [this, watcher](Results results) {
     // The watcher's next pull joins the others before one of them is chosen.
     FinishPull(watcher, std::move(results.front()));
-    old_pull_ = kv::WatcherId();
-    PullNextOld();
+    context_->client_thread().Post([self = shared_from_this()] {
+      self->old_pull_ = kv::WatcherId();
+      self->PullNextOld();
+    });
   });
 }
 

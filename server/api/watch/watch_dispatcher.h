@@ -42,6 +42,9 @@ class WatchTarget {
   virtual void OnReady(int64_t watch_id) = 0;
   virtual void OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) = 0;
   virtual void Pump() = 0;
+  // Returns false if its connection is full. A read that has waited for the pool is then given up,
+  // and OnPulled() gets no events.
+  [[nodiscard]] virtual bool CheckRoom() { return true; }
 
  private:
   friend class WatchDispatcher;
@@ -98,6 +101,7 @@ class WatchDispatcher final : public kv::WatchListener,
   void Wake();
   void PumpSome();
   void PostPump();
+  [[nodiscard]] bool WantsEvents(kv::WatcherId watcher);
   void PullRecent();
   void PullNextOld();
   // Pulls some watchers of the batch, at least the first one. Calls `done` on the client thread.

@@ -43,6 +43,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void OnReady(int64_t watch_id) override;
   void OnPulled(int64_t watch_id, Result<kv::Pulled> pulled) override;
   void Pump() override;
+  [[nodiscard]] bool CheckRoom() override { return ended_ || call_.CheckRoom(); }
 
  private:
   struct Watcher {

@@ -217,7 +217,6 @@ TABLE = {
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
                                   Attack("a long key", watch(key=LONG), 3),
                                   Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),
-                                  # In some runs the member needs one copy of the event for each stream, and these must fit too.
                                   Attack("a large event on many streams", watch(key=b"data/large/0", start_revision=1), 100)],
     "/etcdserverpb.Lease/LeaseGrant": [Attack("many leases", rpc.LeaseGrantRequest(TTL=1_000_000), 1_000)],
     "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],

@@ -130,8 +130,10 @@ def test_no_request_costs_a_member_much(cluster):
             row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, from {before_bytes // MIB} to {used_bytes // MIB} MiB"
             print(row, flush=True)
             if used_s > slowness * CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
-                failures.append(row)
+                failures.append(f"{row}; the limits are {slowness * CPU_S_MAX:.2f} s and {MEMORY_BYTES_MAX // MIB} MiB")
     compactions_s = max(map(compaction_cpu_s, cluster.members))
     print(f"all compactions: {compactions_s:.2f} s; slowness of the machine: {slowness:.1f}")
-    assert failures == []
-    assert 0 < compactions_s <= slowness * COMPACTION_CPU_S_MAX
+    if not 0 < compactions_s <= slowness * COMPACTION_CPU_S_MAX:
+        failures.append(f"all compactions: {compactions_s:.2f} s; want more than 0 and at most {slowness * COMPACTION_CPU_S_MAX:.2f} s")
+    if failures:
+        pytest.fail("\n".join(failures))

@@ -1,5 +1,6 @@
 """Members keep to their memory limit whatever clients do, and go on serving the clients that hold little."""
 
+import collections
 import concurrent.futures
 import contextlib
 import random
@@ -34,7 +35,7 @@ def check_limit(cluster, limit_mib):
             accounts(member).get(name) for name in ("requests", "scans", "watchers")] == [0, 0, 0], 5 * TIMEOUT_S)
         peak_mib = member.memory_bytes("VmHWM") // MIB
         print(f"{member.name}: at most {peak_mib} MiB")
-        assert peak_mib < limit_mib
+        assert peak_mib < limit_mib, f"{member.name} has used {peak_mib} MiB, and its limit is {limit_mib} MiB"
 
 
 def put_large_values(member, count):
@@ -134,6 +135,27 @@ def test_a_large_revision_for_thousands_of_streams(cluster):
     check_limit(cluster, 256)
 
 
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB", "--client-threads=1"))
+@pytest.mark.parametrize("later_revisions", [0, 100])
+def test_streams_that_resume_together_wait_for_their_connection(cluster, later_revisions):
+    """A connection queues 4 MiB here. Recent and old revisions take different paths."""
+    member, = cluster.members
+    put_large_values(member, 1)
+    for _ in range(later_revisions):
+        put_keys(member, [b"later"])
+    streams, received, resume = range(1, 60, 2), collections.Counter(), Attack("", watch(key=b"data/large/0", start_revision=1))
+    client = hold_open(cluster, encode_calls(WATCH, resume, [], len(streams)))
+    wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == len(streams), TIMEOUT_S)
+    last = hold_open(cluster, encode_calls(WATCH, resume, [], 1))  # its read of the disk follows all others
+    assert [len(rpc.WatchResponse.FromString(last.read_message(1)).events) for _ in range(2)] == [0, 1]
+    assert member.metric("etcd_debugging_mvcc_events_total") < 10, "it reads more than the connection takes"
+    while min(received[stream] for stream in streams) < len(LONG):
+        kind, _, stream, payload = client.read_frame()
+        if kind == http2.DATA and payload:
+            received[stream] += len(payload)
+            client.grant(stream, len(payload))
+
+
 @pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB", "--client-threads=8"))
 @pytest.mark.parametrize("door", ["gRPC", "JSON"])
 def test_the_largest_revision_for_watchers_on_all_client_threads(cluster, door):
@@ -224,8 +246,7 @@ def test_a_long_key_is_refused_at_its_first_put_or_never(cluster):
 def test_short_lived_long_keys_are_refused_at_once_or_never(cluster):
     member, = cluster.members
     with pytest.raises(grpc.RpcError, match="key is too long"):
-        put_keys(member, [b"k" * 1_100])
-    keelctl(cluster, "settings", "set", "max-key-bytes", "2KiB")
+        put_keys(member, [b"k" * 4_097])
     for first in range(0, 40_000, 50):
         put_keys(member, [b"%05d" % number + b"k" * 1_100 for number in range(first, first + 50)])
         call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))

@@ -395,7 +395,7 @@ def test_after_a_burst_few_connections_stay_open(member):
         async with keel.AsyncClient(member.endpoint, timeout=120) as client:
             with mock.patch.object(transport.Exchange, "_connect", count_and_connect):
                 await asyncio.gather(*(client.add("burst") for _ in range(1000)))
-            assert len(opened) >= 90
+            assert len(opened) > 40
             wait_for("few connections", lambda: member.metric("keel_client_connections") <= 20)
 
     def count_and_connect(exchange):

@@ -102,11 +102,11 @@ def test_keelctl_cert_replaces_the_certificates_of_members_only_with_hosts(tmp_p
         assert f"{file}: No such file" in said, said
 
 
-def test_systemd_gives_up_only_after_wrong_flags(keeld):
+def test_systemd_gives_up_only_after_wrong_flags_or_a_removal(keeld):
     unit = dict(re.findall(r"^(\w+)=(.*)", (DEPLOY / "keeld.service").read_text(), re.MULTILINE))
     assert (unit["Restart"], unit["StartLimitIntervalSec"]) == ("on-failure", "0")
     assert (unit["Type"], unit["TimeoutStartSec"]) == ("notify", "infinity")
-    assert unit["RestartPreventExitStatus"] == str(run(keeld, "--no-such-flag")[0])
+    assert unit["RestartPreventExitStatus"].split() == ["0", str(run(keeld, "--no-such-flag")[0])]
 
 
 def test_prometheus_accepts_the_example_configurations(tmp_path):

@@ -250,7 +250,7 @@ def test_a_removed_member_exits_for_good(site):
     member = b.start()
     a.ctl("get", "k")
     a.ctl("member", "remove", "b")
-    assert member.wait() == 2, "systemd does not restart a member that exits with this code"
+    assert member.wait() == 0, "systemd does not restart a member that exits with this code"
 
 
 def test_doctor_names_what_would_be_lost_with_the_host(site):

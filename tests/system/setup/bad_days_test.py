@@ -160,7 +160,7 @@ def test_a_cluster_archives_again_after_its_fence_is_lifted(site):
     archive = site.folder / "archive"
     archive.mkdir()
     a.ctl("settings", "set", "archive", archive, "--plain")
-    at(a, "get", "k")
+    site.wait_until_archived(a, json.loads(at(a, "put", "k", "archived", "-w=json"))["header"]["revision"])
     for host in (b, c):
         host.kill()
     recover(a)

@@ -95,8 +95,8 @@ class TxnKeys final : public KeySource {
   std::set<std::string_view> revived_;  // the deleted keys that were put again
   mutable uint64_t skipped_bytes_ = 0;
   mutable uint64_t cursors_ = 0;
-  // What FindStored has found in the view. Each count of a preview asks again for all changed keys,
-  // at a price that does not pay for a search of the engine.
+  // FindStored keeps its results from the view. Each count of a preview asks again for all changed
+  // keys, at a price that does not pay for a search of the engine.
   mutable std::map<std::string, std::optional<KeyMetadata>, std::less<>> found_;
   mutable size_t found_bytes_ = 0;
 };

@@ -55,6 +55,7 @@ class Session {
   [[nodiscard]] virtual uint64_t wasteful_frames() const { return 0; }
   // Returns the number of requests whose header has arrived, and that have not ended.
   [[nodiscard]] virtual size_t open_streams() const { return 0; }
+  [[nodiscard]] virtual bool has_had_request() const { return false; }
   virtual void OnTime(uint64_t now_us) = 0;
   [[nodiscard]] virtual uint64_t NextWakeUs() const = 0;
 

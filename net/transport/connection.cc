@@ -221,7 +221,8 @@ void Connection::Flush() {
   }
   if (closed_) return;
   ReportMemory();
-  if (environment_.on_turn) environment_.on_turn(session_->open_streams() == 0 && out_.empty());
+  if (environment_.on_turn && (session_->has_had_request() || session_->open_streams() > 0))
+    environment_.on_turn(session_->open_streams() == 0 && out_.empty());
   if (reading_paused_ && session_->WantsInput()) {
     reading_paused_ = false;
     stream_->WaitReadable();

@@ -46,8 +46,8 @@ class Connection final : public SessionHost, private StreamOwner {
     // Called with the change in bytes that are held for the peer since the last call. May be empty;
     // must not close the connection.
     std::function<void(ptrdiff_t change_bytes)> on_memory_change;
-    // Called after each turn, with whether no request is open and all output is written. May be
-    // empty; must not close the connection.
+    // Called after each turn from the first request on, with whether no request is open and all
+    // output is written. May be empty; must not close the connection.
     std::function<void(bool is_idle)> on_turn = {};
     // Connections with long turns wait here. If it is null, they do not wait.
     TurnQueue* turns = nullptr;

@@ -18,13 +18,15 @@ ConnectionLimit::ConnectionLimit(size_t connections_max)
       established_max_(connections_max) {}
 
 std::optional<uint64_t> ConnectionLimit::Add(uint64_t number) {
-  entries_.emplace(number,
-                   Entry{.queue = &newest_, .position = newest_.insert(newest_.end(), number)});
+  entries_.emplace(
+      number,
+      Entry{.queue = &newest_, .position = newest_.insert(newest_.end(), number), .due = &unused_});
   if (newest_.size() <= newest_max_) return std::nullopt;
   const uint64_t oldest = newest_.front();
   Requeue(&entries_.at(oldest));
-  if (idle_.size() + busy_.size() <= established_max_) return std::nullopt;
-  const uint64_t replaced = idle_.empty() ? oldest : idle_.front();
+  if (unused_.size() + idle_.size() + busy_.size() <= established_max_) return std::nullopt;
+  const Queue& spare = unused_.empty() ? idle_ : unused_;
+  const uint64_t replaced = spare.empty() ? oldest : spare.front();
   Remove(replaced);
   return replaced;
 }
@@ -32,14 +34,13 @@ std::optional<uint64_t> ConnectionLimit::Add(uint64_t number) {
 void ConnectionLimit::NoteUse(uint64_t number, bool is_idle) {
   const auto found = entries_.find(number);
   if (found == entries_.end()) return;
-  found->second.is_idle = is_idle;
+  found->second.due = is_idle ? &idle_ : &busy_;
   if (found->second.queue != &newest_) Requeue(&found->second);
 }
 
 void ConnectionLimit::Requeue(Entry* entry) {
-  Queue* const queue = entry->is_idle ? &idle_ : &busy_;
-  queue->splice(queue->end(), *entry->queue, entry->position);
-  entry->queue = queue;
+  entry->due->splice(entry->due->end(), *entry->queue, entry->position);
+  entry->queue = entry->due;
 }
 
 void ConnectionLimit::Remove(uint64_t number) {

@@ -3,8 +3,8 @@
 // The newest connections have an overflow area beyond the limit, of about an eighth of its size, so
 // that a probe or a member has time for its request, whatever the others do. When newer ones push a
 // connection out of that area, it takes a free place within the limit, or else that of the
-// connection that has been idle the longest. Only if all are busy, it is closed itself. So a
-// connection that has a place keeps it while it is busy.
+// oldest connection that was never used, or else that of the one that has been idle the longest.
+// Only if all are busy, it is closed itself. So a busy connection keeps its place.
 //
 // It belongs to one thread. Its owner numbers the connections and closes them.
 #pragma once
@@ -23,7 +23,7 @@ class ConnectionLimit {
   ConnectionLimit(const ConnectionLimit&) = delete;
   ConnectionLimit& operator=(const ConnectionLimit&) = delete;
 
-  // Adds a connection, which is idle at first. Returns the connection that must close to make
+  // Adds a connection, which is unused at first. Returns the connection that must close to make
   // room, which no longer counts.
   [[nodiscard]] std::optional<uint64_t> Add(uint64_t number);
   // Notes that the connection has just been used, and whether it is idle now.
@@ -36,16 +36,17 @@ class ConnectionLimit {
   struct Entry {
     Queue* queue;
     Queue::iterator position;
-    bool is_idle = true;
+    Queue* due;  // its queue once it has left `newest_`
   };
 
-  // Moves the connection to the end of the queue `idle_` or `busy_`.
-  void Requeue(Entry* entry);
+  // Moves the connection to the end of the queue that is due.
+  static void Requeue(Entry* entry);
 
   const size_t newest_max_;
   const size_t established_max_;
   // Each connection is in one of these queues, which begin with the oldest.
   Queue newest_;
+  Queue unused_;
   Queue idle_;
   Queue busy_;
   std::unordered_map<uint64_t, Entry> entries_;

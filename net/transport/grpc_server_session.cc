@@ -122,6 +122,7 @@ bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
 void GrpcServerSession::OnHeaders(StreamId stream, Block block, const Metadata& fields) {
   // gRPC defines no trailers for requests.
   if (block == Block::kTrailers || block == Block::kTrailersTooLarge) return;
+  has_had_request_ = true;
   if (block != Block::kFirstTooLarge && ServeHttp(stream, fields)) return;
   Call* call = calls_.Add(stream);
   call->request = fields;

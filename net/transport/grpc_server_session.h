@@ -81,6 +81,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     return http2_.wasteful_frames() + refusals_ + inflated_bytes_ / kInflatedBytesPerWastefulFrame;
   }
   [[nodiscard]] size_t open_streams() const override { return http2_.streams(); }
+  [[nodiscard]] bool has_had_request() const override { return has_had_request_; }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
@@ -211,6 +212,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   std::vector<StreamId> resumed_;
   uint64_t now_us_;
   const uint64_t opened_us_ = now_us_;
+  bool has_had_request_ = false;
   uint64_t received_us_ = 0;  // when the latest input arrived, on the clock of the CallCounts
   uint64_t inflated_bytes_ = 0;
   uint64_t refusals_ = 0;

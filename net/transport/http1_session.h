@@ -57,6 +57,7 @@ class Http1Session final : public Session, public HttpSink {
     return input_.size() < options_.buffer_bytes_max;
   }
   [[nodiscard]] size_t open_streams() const override;
+  [[nodiscard]] bool has_had_request() const override { return request_number_ > 0; }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

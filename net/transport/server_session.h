@@ -59,6 +59,9 @@ class ServerSession final : public Session {
   [[nodiscard]] size_t open_streams() const override {
     return chosen_ == nullptr ? 0 : chosen_->open_streams();
   }
+  [[nodiscard]] bool has_had_request() const override {
+    return chosen_ != nullptr && chosen_->has_had_request();
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

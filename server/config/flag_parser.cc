@@ -59,7 +59,9 @@ constexpr const char* kIgnoredSwitches = R"(
 // what to use instead.
 constexpr std::pair<const char*, const char*> kRefused[] = {
     {"^unsafe_no_fsync$", "not supported, since it can lose acknowledged writes: leave it out"},
-    {"^wal_dir$", "not supported, since the log is in --data-dir: leave it out"},
+    {"^wal_dir$",
+     "not supported, since the log is in --data-dir: leave it out; for a takeover, first move "
+     "etcd's log to member/wal there"},
     {"^debug$", "replaced by --log-level debug"},
     {"^proxy$", "not supported, since clients connect to all members themselves: leave it out"},
     {"v2v3$", "the API before etcd 3 is not supported: leave it out"},

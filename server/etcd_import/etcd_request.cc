@@ -100,6 +100,15 @@ MaybeOperation ToUncheckedOperation(const pb::InternalRaftRequest& from) {
   return std::nullopt;
 }
 
+// etcd may refuse such a read, depending on its compactions, whereas Keel reads the newest keys.
+bool ReadsNegativeRevision(const pb::TxnRequest& txn) {
+  const auto does = [](const pb::RequestOp& op) {
+    return op.request_range().revision() < 0 ||
+           (op.has_request_txn() && ReadsNegativeRevision(op.request_txn()));
+  };
+  return std::ranges::any_of(txn.success(), does) || std::ranges::any_of(txn.failure(), does);
+}
+
 Result<MaybeOperation> ToKeyOperation(pb::InternalRaftRequest* from) {
   if (from->has_put()) return MaybeOperation(server_api::ToPut(from->mutable_put()));
   if (from->has_delete_range())
@@ -125,6 +134,8 @@ Result<std::optional<kv::Command>> ToCommand(const pb::RaftEntry& entry, const k
   if (pb::V2Request old; old.ParseFromString(entry.data()) && !old.method().empty()) return none;
   if (!request.ParseFromString(entry.data())) return CannotRepeat(entry, "it cannot be decoded");
   if (!request.has_header()) return none;
+  if (ReadsNegativeRevision(request.txn()))
+    return CannotRepeat(entry, "it reads a negative revision");
   if (MaybeOperation op = ToUncheckedOperation(request)) {
     return std::optional(kv::Command{kv::Origin::OfCluster(), std::move(*op)});
   }

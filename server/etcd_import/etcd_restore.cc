@@ -138,6 +138,8 @@ class EtcdRestoration {
     const auto apply = [&](kv::SourceUpdate update) {
       update.after = local.store().state().revision;
       update.is_from_etcd = true;
+      for (const kv::KeyValue& change : update.changes)
+        restored_.key_bytes_max = std::max<uint64_t>(restored_.key_bytes_max, change.key.size());
       kv::CopyOp op = std::move(kv::EncodeUpdate(update, SIZE_MAX).front());
       KEEL_RETURN_IF_ERROR(ReportProgress(op.bytes.size()));
       return local.MustApply(std::move(op));

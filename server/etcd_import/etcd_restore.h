@@ -30,6 +30,7 @@ struct EtcdRestoreOptions {
 
 struct RestoredEtcd {
   Restored member;
+  uint64_t key_bytes_max = 0;        // in etcd's database
   uint64_t applied_entries = 0;      // from etcd's log
   uint64_t uncommitted_entries = 0;  // left out, because the member did not know of their commit
 };

@@ -29,8 +29,8 @@ bool EntryExists(const std::string& path) {
 }
 
 bool StaysInPlace(const std::string& name) {
-  return name == "next" || name == "LOCK" || name == "lost+found" ||
-         name.starts_with(node::kSetAsidePrefix);
+  return name == "next" || name == "LOCK" || name == "lost+found" || name == node::kOldEtcdName ||
+         name == node::kEtcdGuardName || name.starts_with(node::kSetAsidePrefix);
 }
 
 // The user of keeld can write the plan, so it must not lead root out of the directory.

@@ -81,8 +81,12 @@ class DirectoryReader {
     KEEL_RETURN_IF_ERROR(Lock());
     KEEL_RETURN_IF_ERROR(NoteDamage(ReadRecord()));
     if (member_.is_running) return member_;
-    if (member_.problem.empty()) KEEL_RETURN_IF_ERROR(NoteDamage(CreateScratchAndLoadKeys()));
-    if (!member_.problem.empty()) return member_;
+    // The data does not depend on the record, so it can still be saved.
+    if (has_lost_record_ && keeps_tail) member_.id = ReadVote().value_or(wal::VoteSlot()).member;
+    if (member_.id.IsNone()) return member_;
+    const Status loaded = CreateScratchAndLoadKeys();
+    KEEL_RETURN_IF_ERROR(NoteDamage(loaded));
+    if (!loaded.ok()) return member_;
     KEEL_RETURN_IF_ERROR(NoteDamage(OpenState()));
     KEEL_RETURN_IF_ERROR(NoteDamage(ReadLog(keeps_tail)));
     KEEL_RETURN_IF_ERROR(NoteDamage(CheckVote()));
@@ -174,9 +178,11 @@ class DirectoryReader {
     if (!is_made) return NotFound("it is not a data directory of Keel");
     KEEL_ASSIGN_OR_RETURN(const std::string version, kv::ReadWholeFile(&disk_, PathOf("VERSION")));
     KEEL_RETURN_IF_ERROR(node::CheckDirectoryFormat(version, options_.data_dir));
+    has_lost_record_ = true;
     KEEL_ASSIGN_OR_RETURN(const std::string bytes, kv::ReadWholeFile(&disk_, PathOf("member")));
     const std::optional<node::MemberRecord> record = node::DecodeMemberRecord(bytes);
     if (!record.has_value()) return DataLoss("its file \"member\" is damaged");
+    has_lost_record_ = false;
     if (record->phase < node::MemberPhase::kMember)
       return NotFound("it has never joined a cluster");
     member_.id = record->member;
@@ -314,7 +320,7 @@ class DirectoryReader {
     return NotFound("it was removed from its cluster, or never took part");
   }
 
-  Status CheckVote() {
+  Result<wal::VoteSlot> ReadVote() {
     KEEL_ASSIGN_OR_RETURN(const std::string bytes, kv::ReadWholeFile(&disk_, PathOf("vote")));
     std::optional<wal::VoteSlot> newest;
     for (const uint64_t offset : wal::kVoteSlotOffsets) {
@@ -324,8 +330,13 @@ class DirectoryReader {
         newest = slot;
     }
     if (!newest.has_value()) return DataLoss("its file \"vote\" is damaged");
-    if (newest->record.has_log && !has_log_) return DataLoss("its log is lost");
-    if (newest->record.is_damaged) return DataLoss("its log is damaged, and has lost entries");
+    return *newest;
+  }
+
+  Status CheckVote() {
+    KEEL_ASSIGN_OR_RETURN(const wal::VoteSlot vote, ReadVote());
+    if (vote.record.has_log && !has_log_) return DataLoss("its log is lost");
+    if (vote.record.is_damaged) return DataLoss("its log is damaged, and has lost entries");
     return {};
   }
 
@@ -346,6 +357,7 @@ class DirectoryReader {
   std::vector<raft::Entry> tail_;                // the entries that the store lacks
   std::vector<raft::Position> voided_;
   bool has_log_ = false;
+  bool has_lost_record_ = false;
   bool is_kept_ = false;  // the mirror becomes the store of a new member
   uint64_t store_bytes_ = 0;
   StoppedMember member_;

@@ -45,9 +45,9 @@ void ReadArchiveFields(ByteReader* reader, MemberRecord* record) {
 }  // namespace
 
 bool IsPartOfFirstStart(const std::string& name) {
-  return name == "LOCK" || name.starts_with(kSetAsidePrefix) ||
-         std::ranges::any_of(kUnfinishedFiles,
-                             [&](const auto& file) { return file.first == name; });
+  return name == "LOCK" || std::ranges::any_of(kUnfinishedFiles, [&](const auto& file) {
+           return file.first == name;
+         });
 }
 
 Status SyncParentOf(FileSystem* files, const std::string& directory) {
@@ -292,12 +292,15 @@ Status MemberFiles::CheckFormat() {
 
 Status MemberFiles::LoadRecord() {
   KEEL_RETURN_IF_ERROR(CheckFormat());
-  KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read("member"));
-  const std::optional<MemberRecord> record = DecodeMemberRecord(bytes);
+  const Result<std::string> bytes = Read("member");
+  if (!bytes.ok() && bytes.status().code() != Code::kNotFound) return bytes.status();
+  const std::optional<MemberRecord> record = DecodeMemberRecord(bytes.value_or(""));
   if (!record.has_value()) {
-    return DataLoss(PathOf("member") +
-                    " is damaged: without its id this member must not vote; replace it (keelctl "
-                    "member replace)");
+    return DataLoss(PathOf("member") + (bytes.ok() ? " is damaged" : " is missing") +
+                    ": without its id this member must not vote; replace it (keelctl "
+                    "member replace). If it was the only one, save its data with `keelctl snapshot "
+                    "save FILE --accept-damage --data-dir " +
+                    options_.directory + "`, and restore that");
   }
   record_ = *record;
   if (!options_.cluster_token.empty() && record_.cluster_token != options_.cluster_token) {

@@ -12,8 +12,8 @@
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   next/ before-TIME/
 //             the new and the old member of a restore (server/backup/restore/data_exchange.h)
-//   keel-takeover/ old-etcd/
-//             the new member of a takeover, and etcd's files (docs/design/takeover.md)
+//   keel-takeover/ old-etcd/ proxy
+//             a takeover's new member, etcd's files, and a guard (docs/design/takeover.md)
 //   rehearsal/
 //             the scratch copy of a running rehearsal (server/backup/rehearsal/rehearsal.h)
 //   start_reserve
@@ -40,6 +40,8 @@ namespace keel::node {
 inline constexpr char kRestoringName[] = "restoring";
 inline constexpr char kSetAsidePrefix[] = "before-";
 inline constexpr char kOldEtcdName[] = "old-etcd";
+// etcd expects a directory under this name, and so refuses to start while it is a plain file.
+inline constexpr char kEtcdGuardName[] = "proxy";
 
 // How far the member has come in joining a cluster.
 enum class MemberPhase : uint8_t {
@@ -75,7 +77,7 @@ struct MemberRecord {
 // user may not read the parent: somebody else has created the directory then.
 [[nodiscard]] Status SyncParentOf(FileSystem* files, const std::string& directory);
 
-// Returns whether an interrupted first start, or a command that prepares one, may leave this name.
+// Returns whether an interrupted first start may leave this name.
 [[nodiscard]] bool IsPartOfFirstStart(const std::string& name);
 
 // Checks `version`, the text of the file VERSION. Returns FAILED_PRECONDITION if the directory has

@@ -1,5 +1,7 @@
 #include "server/process/start/other_data.h"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <deque>
 #include <filesystem>
@@ -50,18 +52,32 @@ Status RefuseOtherData(const std::string& directory, const std::string& why) {
 }
 
 Status RefuseOtherDirectory(const std::string& directory, const std::string& other) {
+  if (other.ends_with(std::string("/") + node::kOldEtcdName)) {
+    return RefuseOtherData(
+        directory, "it has had a member, and " + other +
+                       " still has etcd's "
+                       "data from before that: restore a backup, or move that directory away "
+                       "if this member joins a cluster");
+  }
   return RefuseOtherData(directory, other +
                                         " is a data directory of etcd or Keel: if it has your "
                                         "newest data, set --data-dir to it");
+}
+
+// keelctl moves a member to before-TIME when the operator lets its host join anew.
+bool WasSetAside(const std::string& name) {
+  const std::string pattern = std::string(node::kSetAsidePrefix) + "????????T??????Z*";
+  return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
 }
 
 }  // namespace
 
 Status CheckNoOtherData(FileSystem* disk, const std::string& directory) {
   std::error_code ignored;
-  const std::string parent =
-      (std::filesystem::absolute(directory, ignored) / "..").lexically_normal();
-  if (IsDataDirectory(disk, parent)) return RefuseOtherDirectory(directory, parent);
+  for (auto above = (std::filesystem::absolute(directory, ignored) / "..").lexically_normal();
+       above.has_relative_path(); above = above.parent_path()) {
+    if (IsDataDirectory(disk, above)) return RefuseOtherDirectory(directory, above);
+  }
   std::deque<std::string> paths = {directory};
   for (size_t count = 0; !paths.empty(); paths.pop_front()) {
     const std::string& path = paths.front();
@@ -76,7 +92,8 @@ Status CheckNoOtherData(FileSystem* disk, const std::string& directory) {
     }
     if (count > 0 && IsDataDirectory(disk, path)) return RefuseOtherDirectory(directory, path);
     for (const std::string& name : *names) {
-      const bool is_own = path == directory && node::IsPartOfFirstStart(name);
+      const bool is_own =
+          path == directory && (node::IsPartOfFirstStart(name) || WasSetAside(name));
       if (name != "lost+found" && !is_own) paths.push_back(path + "/" + name);
     }
     count += names->size();

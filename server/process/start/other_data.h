@@ -11,7 +11,7 @@
 namespace keel::server {
 
 // For a data directory without a member; it need not exist. Returns FAILED_PRECONDITION if it
-// contains such data at any depth, or if its parent is a data directory. Changes nothing.
+// contains such data at any depth, or lies within a data directory. Changes nothing.
 [[nodiscard]] Status CheckNoOtherData(FileSystem* disk, const std::string& directory);
 
 }  // namespace keel::server

@@ -1,5 +1,6 @@
 #include "server/process/start/takeover.h"
 
+#include <filesystem>
 #include <memory>
 #include <set>
 #include <vector>
@@ -17,11 +18,17 @@ namespace keel::server {
 
 namespace {
 
+using node::kEtcdGuardName;
+
 constexpr char kTakeoverName[] = "keel-takeover";
-// etcd expects a directory under this name, and so refuses to start while it is a plain file.
-constexpr char kEtcdGuardName[] = "proxy";
+constexpr char kEtcdGuardText[] =
+    "Keel has taken over from etcd. The files `proxy` and `member` keep etcd from starting here\n"
+    "with old data or none. Do not delete them. To go back to etcd with all writes, start Keel,\n"
+    "run `etcdctl snapshot save`, and restore that file with etcd: see "
+    "docs/guides/replace_etcd.md.\n";
 
 std::string KeptMember() { return std::string(node::kOldEtcdName) + "/member"; }
+std::string KeptGuard() { return std::string(node::kOldEtcdName) + "/" + kEtcdGuardName; }
 
 Status CheckSurvey(const restore::EtcdSurvey& survey) {
   if (survey.members != std::set{survey.own_id}) {
@@ -91,10 +98,21 @@ Status Takeover::Run(const RunOptions& options) {
 
 Result<std::unique_ptr<FileLock>> Takeover::LockAndCheck() const {
   KEEL_RETURN_IF_ERROR(CheckIsOnlyCopy());
+  if (Has(kEtcdGuardName) && !Has(kTakeoverName)) {
+    return FailedPrecondition(
+        "it is from before an earlier takeover, and lacks all later writes: correct --data-dir. To "
+        "give those writes up, delete " +
+        PathOf(kEtcdGuardName));
+  }
   if (!config_.takes_over) {
     return FailedPrecondition(
         "to convert it in place, stop etcd, and run `keeld --take-over` with the same flags; in "
         "Keel's image, `command: etcd` does that too (docs/guides/replace_etcd.md)");
+  }
+  if (std::error_code error; std::filesystem::is_symlink(PathOf("member"), error)) {
+    return FailedPrecondition(PathOf("member") +
+                              " is a symbolic link, so etcd's files cannot be set aside: put the "
+                              "directory itself there");
   }
   const std::string path = config_.data_dir + restore::kEtcdDatabasePath;
   // A lock would create the file.
@@ -128,17 +146,21 @@ Status Takeover::CheckIsOnlyCopy() const {
 }
 
 Status Takeover::CheckNotGivenBack() const {
-  if (!config_.takes_over) return {};
+  if (!config_.takes_over && !Has(kEtcdGuardName)) return {};
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, disk_->List(config_.data_dir));
+  std::vector<std::string> later;
   for (const std::string& name : names) {
-    // After a second takeover, etcd's files lie one level deeper.
-    const std::string kept = name + "/" + KeptMember();
-    if (name == node::kOldEtcdName || !(Has(name + restore::kEtcdLogPath) || Has(kept))) continue;
-    return FailedPrecondition("etcd has had its data in " + PathOf(name) +
-                              ", which may have later writes than " + config_.data_dir +
-                              ": set --data-dir to it, or move it out of that directory");
+    // After a second takeover, Keel's files are there.
+    const bool was_etcds = Has(name + restore::kEtcdLogPath) || Has(name + "/" + kEtcdGuardName);
+    if (was_etcds && name != node::kOldEtcdName && !name.starts_with(node::kSetAsidePrefix))
+      later.push_back(PathOf(name));
   }
-  return {};
+  if (later.empty()) return {};
+  return FailedPrecondition(
+      "etcd has had a data directory in " + Join(later, " and in ") + ", so Keel's data in " +
+      config_.data_dir +
+      " may be out of date. If etcd has served your data there, set --data-dir to the one that it "
+      "has used last. If etcd started empty there, or never ran, move it elsewhere");
 }
 
 // The new member must not begin with a disk that is nearly full, and its log comes on top.
@@ -191,23 +213,38 @@ Status Takeover::Build(const RunOptions& options) {
   KEEL_LOG(kInfo, "takeover_converted")
       .Number("revision", restored.member.revision)
       .Number("requests_from_log", restored.applied_entries);
+  if (restored.key_bytes_max > config_.key_bytes_max) {
+    KEEL_LOG(kWarning, "long_keys")
+        .Text("reason", "etcd has had a key of " + std::to_string(restored.key_bytes_max) +
+                            " bytes. To let clients write such keys, run `keelctl settings set "
+                            "max-key-bytes` with a higher limit");
+  }
   return {};
 }
 
 Status Takeover::Commit() {
-  KEEL_ASSIGN_OR_RETURN(const auto guard,
-                        disk_->OpenAppendable(PathOf(kEtcdGuardName), OpenMode::kCreateNew));
   KEEL_RETURN_IF_ERROR(disk_->CreateDirectory(PathOf(node::kOldEtcdName)));
-  KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(config_.data_dir));
+  for (const std::string& name : {KeptGuard(), std::string(kEtcdGuardName)}) {
+    KEEL_ASSIGN_OR_RETURN(const auto guard,
+                          disk_->OpenAppendable(PathOf(name), OpenMode::kCreateNew));
+    KEEL_RETURN_IF_ERROR(guard->Append(kEtcdGuardText));
+    KEEL_RETURN_IF_ERROR(guard->Sync());
+    KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(DirectoryOf(PathOf(name))));
+  }
   return disk_->Rename({.from = PathOf("member"), .to = PathOf(KeptMember())});
 }
 
 // Requires the lock of etcd's database, and that it is still in its place.
 Status Takeover::Discard() {
+  for (const std::string& name : {KeptGuard(), std::string(kEtcdGuardName)}) {
+    if (Has(name)) KEEL_RETURN_IF_ERROR(disk_->Remove(PathOf(name)));
+  }
+  if (Has(node::kOldEtcdName))
+    KEEL_RETURN_IF_ERROR(disk_->RemoveDirectory(PathOf(node::kOldEtcdName)));
+  // A guard that outlasted the new member would look like that of a finished takeover.
+  KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(config_.data_dir));
   restore::RemoveTree(disk_, PathOf(kTakeoverName));
-  if (Has(kEtcdGuardName)) KEEL_RETURN_IF_ERROR(disk_->Remove(PathOf(kEtcdGuardName)));
-  if (!Has(node::kOldEtcdName)) return {};
-  return disk_->RemoveDirectory(PathOf(node::kOldEtcdName));
+  return {};
 }
 
 Status Takeover::Finish() {
@@ -216,8 +253,6 @@ Status Takeover::Finish() {
   KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(PathOf(node::kOldEtcdName)));
   KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(config_.data_dir));
   if (!Has("VERSION")) KEEL_RETURN_IF_ERROR(MoveMemberIn());
-  if (Has(kEtcdGuardName)) KEEL_RETURN_IF_ERROR(disk_->Remove(PathOf(kEtcdGuardName)));
-  KEEL_RETURN_IF_ERROR(disk_->SyncDirectory(config_.data_dir));
   restore::RemoveTree(disk_, PathOf(kTakeoverName));
   KEEL_LOG(kInfo, "takeover_done")
       .Text("msg", "etcd no longer starts here. Its files are in " + PathOf(node::kOldEtcdName) +

@@ -25,7 +25,7 @@ from tests.system.migration.contents import AS_ROOT, Client, Writer, add_users, 
 KEELD = program_path("keeld")
 # With this flag, etcd soon writes a Raft snapshot, which then has its members and its v2 keys.
 SNAPSHOTS = "--snapshot-count=5"
-NAMES_OF_STEPS = ("keel-takeover", "proxy", "old-etcd", "member", "kv", "vote", "VERSION")
+NAMES_OF_STEPS = ("", "keel-takeover", "proxy", "old-etcd", "member", "kv", "vote", "VERSION")
 
 
 @pytest.fixture
@@ -58,13 +58,13 @@ def starts(member, *flags, **changed):
 def refusal(member, *flags, **changed):
     """Starts the member, which must fail and change no file. Returns what it has logged."""
     files, before = hash_files(member.data_dir), len(member.log())
-    assert not starts(member, *flags, **changed) and member.process.returncode != 0
+    assert not starts(member, *flags, **changed) and member.process.returncode > 0
     assert hash_files(member.data_dir) == files
     return member.log()[before:]
 
 
-def doctor(member):
-    done = subprocess.run([KEELCTL, f"--endpoints={member.endpoint}", AS_ROOT, "doctor", "-w=json"], env=PATIENT_ENVIRONMENT,
+def doctor(member, *flags):
+    done = subprocess.run([KEELCTL, f"--endpoints={member.endpoint}", *flags, "doctor", "-w=json"], env=PATIENT_ENVIRONMENT,
                           capture_output=True, text=True, timeout=COMMAND_S, check=False)
     return {each["name"]: each for each in json.loads(done.stdout)}
 
@@ -96,25 +96,35 @@ def test_the_swap_keeps_everything_and_etcd_cannot_return_to_old_data(etcd):
     assert starts(member, initial_cluster="gone=http://127.0.0.1:1", initial_cluster_state="existing")
     same(Client(member).contents(compacted), wanted)
     check_logins(member)
+    assert "etcd has had a key of 22000 bytes" in member.log()
     assert sorted(filter(None, hash_files(member.data_dir / "old-etcd/member").values())) == sorted(filter(None, files.values()))
-    assert f"{member.data_dir}/old-etcd" in json.dumps(doctor(member)["old-etcd-files"])
+    assert f"{member.data_dir}/old-etcd" in json.dumps(doctor(member, AS_ROOT)["old-etcd-files"])
     Client(member).put(b"on Keel", b"kept")
     wanted = Client(member).contents(compacted)
     member.kill()
 
     etcd.program = ETCD
     refusal(member)
-    swap(etcd)
+    refusal(member, data_dir=member.data_dir / "old-etcd")
+    assert "lacks all later writes" in refusal(swap(etcd), data_dir=member.data_dir / "old-etcd")
     assert starts(member)
     same(Client(member).contents(compacted), wanted)
     shutil.rmtree(member.data_dir / "old-etcd")
-    assert "old-etcd-files" not in doctor(member)
+    assert "old-etcd-files" not in doctor(member, AS_ROOT)
     member.stop()
+
+    # The user deletes the file about which etcd complains.
+    (member.data_dir / "member").unlink()
     etcd.program = ETCD
     refusal(member)
+    assert "--accept-damage" in refusal(swap(etcd))
+    run(KEELCTL, "snapshot", "save", etcd.directory / "rescued", "--accept-damage", "--data-dir", member.data_dir)
+    member.data_dir = etcd.directory / "new"
+    restore(KEELCTL, etcd.directory / "rescued", etcd)
+    assert Client(member).keys() == wanted["keys"]
 
 
-@pytest.mark.parametrize("call", ["mkdir", "rename", "unlink"])
+@pytest.mark.parametrize("call", ["rename", "fsync"])
 def test_after_a_kill_at_any_step_each_program_has_all_writes_or_refuses(etcd, call):
     """etcd writes once more whenever it can start, so that a copy from before the kill is out of date."""
     member, original = etcd.members[0], etcd.directory / "original"
@@ -127,10 +137,10 @@ def test_after_a_kill_at_any_step_each_program_has_all_writes_or_refuses(etcd, c
     for count in itertools.count(1):
         shutil.rmtree(member.data_dir, ignore_errors=True)
         run("cp", "--archive", "--sparse=always", original, member.data_dir)
-        swap(etcd)
+        logged = len(swap(etcd).log())
         member.runner = ["strace", "--daemonize", "--output=/dev/null", f"--inject=/^{call}:signal=KILL:when={count}",
-                         *(f"--trace-path={member.data_dir}/{name}" for name in NAMES_OF_STEPS)]
-        if starts(member):
+                         *(f"--trace-path={member.data_dir / name}" for name in NAMES_OF_STEPS)]
+        if starts(member) or "event=takeover_done" in member.log()[logged:]:
             break
         assert member.process.returncode == -signal.SIGKILL
         etcd.program, member.runner, wanted = ETCD, [], before
@@ -142,7 +152,7 @@ def test_after_a_kill_at_any_step_each_program_has_all_writes_or_refuses(etcd, c
             member.kill()
         swap(etcd)
         assert starts(member) and Client(member).keys() == wanted
-        assert not {"proxy", "keel-takeover"} & set(os.listdir(member.data_dir))
+        assert "keel-takeover" not in os.listdir(member.data_dir)
         member.kill()
     assert False in outcomes
 
@@ -277,8 +287,23 @@ def test_after_the_way_back_keel_does_not_return_to_its_old_data(etcd):
     assert member.put("on etcd", "2")
     for _ in range(2):
         member.stop()
-        assert f"in {first}/restored, which may have later writes" in refusal(swap(etcd), data_dir=first)
-        assert starts(member) and member.has("on Keel", "1") and member.has("on etcd", "2")
+        etcd.program = KEELD
+        assert f"etcd has had a data directory in {first}/restored" in refusal(member, data_dir=first)
+        assert starts(swap(etcd)) and member.has("on Keel", "1") and member.has("on etcd", "2")
+
+
+def test_a_volume_that_was_taken_over_can_be_restored_in_place(etcd):
+    member, volume = etcd.members[0], etcd.members[0].data_dir
+    etcd.start()
+    member.stop()
+    run("mount", "--bind", volume, volume)
+    etcd.cleanup.callback(run, "umount", volume)
+    assert starts(swap(etcd)) and member.put("saved", "1")
+    run(KEELCTL, f"--endpoints={member.endpoint}", "snapshot", "save", etcd.directory / "backup")
+    member.stop()
+    run(KEELCTL, "restore", etcd.directory / "backup", "--replace", f"--data-dir={volume}", "--name=n1", f"--initial-cluster={etcd.initial}",
+        "--initial-cluster-token=test")
+    assert starts(member) and member.has("saved", "1") and "old-etcd-files" in doctor(member)
 
 
 def test_a_short_disk_is_refused_until_it_has_room(etcd):
@@ -321,7 +346,7 @@ def test_keel_never_starts_empty_beside_data_but_ignores_other_files(etcd):
     etcd.start()
     snapshot = save(etcd, etcd.directory / "etcd.db")
     member.stop()
-    assert "is a data directory of etcd or Keel" in refusal(swap(etcd), data_dir=old / "keel")
+    assert "is a data directory of etcd or Keel" in refusal(swap(etcd), data_dir=old / "keel/data")
 
     member.data_dir = volume = etcd.directory / "volume"
     (volume / "notes").mkdir(parents=True)
@@ -332,6 +357,9 @@ def test_keel_never_starts_empty_beside_data_but_ignores_other_files(etcd):
         data.rename(volume / "notes/moved")
         assert f"because {volume}/notes/moved" in refusal(member)
         (volume / "notes/moved").rename(data)
+    old.rename(volume / "before-upgrade")
+    assert "before-upgrade is a data directory" in refusal(member)
+    (volume / "before-upgrade").rename(old)
     (volume / "notes/loop").symlink_to(volume)
     assert not starts(member)
     (volume / "notes/loop").unlink()

@@ -137,7 +137,7 @@ void PurgeMembers(CommandContext& context, Survey survey, uint64_t index, PurgeR
       report->purged.push_back(name);
     } else {
       report->holders.push_back({"member", name,
-                                 "member " + name + ": a restore has left " +
+                                 "member " + name + ": a restore or a takeover has left " +
                                      Join(reply->other_copies(), " and ") +
                                      ". Delete that once you no longer need it."});
     }

@@ -86,7 +86,7 @@ class TakeoverCrash : public testing::Test {
   }
 
   void CheckAfterCrash(simfs::Image image) {
-    const bool has_guard = image.Find("/d/proxy") != nullptr || image.Find("/d/member") != nullptr;
+    const bool has_guard = image.Find("/d/proxy") != nullptr;
     uint64_t puts = 1;
     if (!has_guard) {
       ASSERT_NE(image.Find(kLogOfEtcd), nullptr) << "etcd would start empty";
@@ -96,7 +96,8 @@ class TakeoverCrash : public testing::Test {
     files.SetCapacity(uint64_t{1} << 30);
     ASSERT_EQ(Start(&files), Status());
     ASSERT_TRUE(*files.Exists("/d/old-etcd/member/snap/db"));
-    ASSERT_FALSE(*files.Exists("/d/proxy") || *files.Exists("/d/keel-takeover"));
+    ASSERT_TRUE(*files.Exists("/d/proxy") && *files.Exists("/d/old-etcd/proxy"));
+    ASSERT_FALSE(*files.Exists("/d/keel-takeover"));
     const auto member = node::MemberFiles::Open(&files, {.directory = "/d"});
     ASSERT_TRUE(member.ok()) << member.status();
     ASSERT_EQ((*member)->record().phase, node::MemberPhase::kMember);

@@ -410,7 +410,9 @@ def test_a_write_on_a_connection_that_the_member_has_just_closed_happens_once(ke
     def borrow_and_lose(pool, now):
         if (connection := borrow(pool, now)) is not None and not lost:
             for _ in range(400):
-                stack.enter_context(socket.create_connection(connection.getpeername()))
+                other = stack.enter_context(socket.create_connection(connection.getpeername()))
+                other.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
+                other.recv(1000)
             assert select.select([connection], [], [], 30)[0], "the member has closed it"
             lost.append(connection)
         return connection

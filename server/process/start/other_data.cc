@@ -53,11 +53,10 @@ Status RefuseOtherData(const std::string& directory, const std::string& why) {
 
 Status RefuseOtherDirectory(const std::string& directory, const std::string& other) {
   if (other.ends_with(std::string("/") + node::kOldEtcdName)) {
-    return RefuseOtherData(
-        directory, "it has had a member, and " + other +
-                       " still has etcd's "
-                       "data from before that: restore a backup, or move that directory away "
-                       "if this member joins a cluster");
+    return RefuseOtherData(directory,
+                           "it has had a member, and " + other +
+                               " still has etcd's data from before that: restore a backup, or move "
+                               "that directory away if this member joins a cluster");
   }
   return RefuseOtherData(directory, other +
                                         " is a data directory of etcd or Keel: if it has your "

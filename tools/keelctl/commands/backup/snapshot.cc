@@ -255,7 +255,7 @@ ExitCode FailForFile(CommandContext& context, const Status& status) {
 Printed PrintSummary(const Style& style, const CheckedSnapshot& snapshot) {
   const uint64_t hash = snapshot.hash;
   const std::vector<std::string> row = {
-      Hex(hash, 8), std::to_string(snapshot.found.header.revision.value()),
+      Hex(hash, 1), std::to_string(snapshot.found.header.revision.value()),
       std::to_string(snapshot.found.versions), HumanBytes(snapshot.file.file_bytes)};
   return Show(style,
               {.simple = [&] { return Join(row, ", ") + "\n"; },

@@ -85,7 +85,7 @@ TEST(MemberFiles, RefusesEtcdsDirectoryAndLeavesItAsItIs) {
   }
   const auto opened = MemberFiles::Open(&files, {.directory = "/d", .random = 1});
   EXPECT_EQ(opened.status().code(), Code::kFailedPrecondition);
-  EXPECT_NE(opened.status().message().find("etcd's data"), std::string_view::npos);
+  EXPECT_NE(opened.status().message().find("a directory \"member\""), std::string_view::npos);
   EXPECT_EQ(*files.List("/d"), std::vector<std::string>{"member"});
 }
 

@@ -202,7 +202,7 @@ def test_the_image_replaces_that_of_etcd_and_keeps_the_data_both_ways(project, t
     keys = read_keys()
     project(save)
     compose.write_text(stock)
-    assert "both member and proxy" in project("docker compose run --rm etcd 2>&1 || true")
+    assert "member and proxy directories exist" in project("docker compose run --rm etcd 2>&1 || true")
     project(restore.replace("etcdutl", "etcdctl"))
     start(stock.replace("--data-dir /etcd", "--data-dir /etcd/restored"))
     assert read_keys() == keys

@@ -160,7 +160,7 @@ def test_milvus_keeps_all_rows_through_the_swap_and_the_way_back(deployment):
 
     # On its old files etcd would not list the newer data files, and Milvus would delete them.
     refused = subprocess.run([etcd, *STORE_FLAGS, data_dir], capture_output=True, text=True, check=False, timeout=TIMEOUT_S)
-    assert refused.returncode != 0 and "both member and proxy" in refused.stderr, refused.stderr
+    assert refused.returncode != 0 and "member and proxy directories exist" in refused.stderr, refused.stderr
 
     restored = deployment.directory / "restored"
     run(program_path(ETCDUTL), "snapshot", "restore", snapshot, "--data-dir", restored)

@@ -143,7 +143,7 @@ std::optional<int> RunMember(const Config& config, const ConfigReader& read_conf
     return ExitSoon(0);
   }
   if (member.is_removed()) {
-    // As in etcd, the exit code is 0, because an operator has asked for this end.
+    // An operator has removed this member, which is no failure. So keeld exits with 0, like etcd.
     KEEL_LOG(kError, "removed").Text("reason", ending.message());
     return ExitSoon(0);
   }

@@ -341,7 +341,8 @@ bool SurvivesConfigFile(const std::string& name) {
   return name == "insecure" || name == "take_over";
 }
 
-// As in etcd, the file replaces all other flags and variables.
+// Resets the flags from the command line and the environment, and then sets those of the file,
+// because etcd also ignores all other flags when it has a configuration file.
 Status ReadConfigFile(const std::string& path, const Environment& environment, Notes* notes) {
   std::string ignored;
   for (const Flag& flag : Flags()) {

@@ -11,7 +11,9 @@ import itertools
 import types
 import typing
 import uuid
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable, NamedTuple, TypeVar
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
 PLAIN = frozenset({str, int, float, bool, type(None)})
@@ -33,6 +35,33 @@ class Codec(NamedTuple):
 
 
 codecs: dict[type, Codec] = {}
+_cache: dict[tuple[Any, ...], tuple[Any, Any]] = {}
+_CACHE_SIZE_MAX = 4096
+
+
+def add_codec(kind: type, codec: Codec) -> None:
+    codecs[kind] = codec
+    _cache.clear()
+
+
+def cache_by_hint(function: F) -> F:
+    """Keeps the results of a function whose first argument is a hint, until a codec is added.
+
+    It goes by the hint's identity, because some hints have no hash, and equal ones may differ:
+    the order of a union's options decides how a value is read.
+    """
+
+    @functools.wraps(function)
+    def find(hint: Any, *more: Any) -> Any:
+        key = function, id(hint), more
+        if (found := _cache.get(key)) is None:
+            if len(_cache) >= _CACHE_SIZE_MAX:
+                _cache.clear()
+            # The entry keeps the hint alive, so that no other object gets its id.
+            found = _cache[key] = function(hint, *more), hint
+        return found[0]
+
+    return typing.cast(F, find)
 
 
 def find_codec(kind: Any) -> Codec | None:

@@ -11,6 +11,7 @@ import datetime
 import decimal
 import functools
 import importlib
+import itertools
 import json
 import typing
 from collections.abc import Mapping
@@ -20,6 +21,13 @@ from ._hints import SEQUENCES, UNIONS, find_transient, is_model, is_subclass, un
 
 MICROSECOND = datetime.timedelta(microseconds=1)
 MODEL_ADVICE = "change its type, or give the field a Pydantic serializer and validator that agree"
+
+_ENCODER = json.JSONEncoder(default=float, check_circular=False)
+
+# A translator is built once for a type, and returns a document of that type in the other form.
+_Translator = Callable[[Any], Any]
+# This translates a value without parts. It also gets its class, and the config of its model.
+_Convert = Callable[[Any, Any, Any], Any]
 
 
 class ModelError(ValueError):
@@ -48,7 +56,8 @@ def call_hiding_input(function: Callable[..., Any], /, *arguments: Any, **named:
 
 
 def dump_model(model: Any) -> Any:
-    transient = set(find_transient(type(model))) or None
+    kind: Any = type(model)
+    transient = set(find_transient(kind)) or None
     try:
         # The warnings would show values too.
         document = model.model_dump(
@@ -57,12 +66,12 @@ def dump_model(model: Any) -> Any:
     except ValueError as error:
         binary = 'for binary data, set ser_json_bytes and val_json_bytes to "base64" in the model'
         raise ValueError(f"{error}; {MODEL_ADVICE}; {binary}") from error
-    return _translate(document, type(model), {}, _to_keel)
+    return _find_model_translator(kind, _to_keel)(document)
 
 
-def load_model(document: Any, kind: Any) -> Any:
-    document = _translate(document, kind, {}, _to_pydantic)
-    return call_hiding_input(kind.model_validate_json, json.dumps(document, default=float))
+def load_model(kind: Any, document: Any) -> Any:
+    document = _find_model_translator(kind, _to_pydantic)(document)
+    return call_hiding_input(kind.model_validate_json, _ENCODER.encode(document))
 
 
 @functools.cache
@@ -92,9 +101,17 @@ def _to_pydantic(value: Any, kind: Any, config: Any) -> Any:
         return data.hex() if form == "hex" else data.decode()
     if kind is decimal.Decimal and isinstance(value, decimal.Decimal):
         return str(value)
-    if value is None and (kind in SEQUENCES or is_subclass(kind, Mapping)):
+    if value is None and _is_collection(kind):
         return [] if kind in SEQUENCES else {}
     return value
+
+
+def _is_collection(kind: Any) -> bool:
+    return kind in SEQUENCES or is_subclass(kind, Mapping)
+
+
+def _has_fields(kind: Any) -> bool:
+    return dataclasses.is_dataclass(kind) or is_subclass(kind, dict, tuple)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -107,8 +124,7 @@ def _find_hints(kind: Any) -> dict[str, Any]:
             for name in (own_name, field.serialization_alias, field.validation_alias)
             if isinstance(name, str)
         }
-    has_fields = dataclasses.is_dataclass(kind) or is_subclass(kind, dict, tuple)
-    return typing.get_type_hints(kind) if has_fields else {}
+    return typing.get_type_hints(kind) if _has_fields(kind) else {}
 
 
 def _rate_option(value: Any, hint: Any) -> int:
@@ -123,31 +139,85 @@ def _rate_option(value: Any, hint: Any) -> int:
     return len(fields) or is_subclass(kind, Mapping)
 
 
-def _translate(value: Any, hint: Any, config: Any, convert: Callable[..., Any]) -> Any:
+@functools.lru_cache(maxsize=1024)
+def _find_model_translator(kind: Any, convert: _Convert) -> _Translator:
+    if kind.__pydantic_root_model__:
+        find_root = functools.cache(
+            lambda: _make_translator(_find_hints(kind)["root"], kind.model_config, convert)
+        )
+        return lambda value: find_root()(value)
+    return _make_class_translator(kind, (), kind.model_config, convert)
+
+
+def _keep(value: Any) -> Any:
+    return value
+
+
+def _make_translator(hint: Any, config: Any, convert: _Convert) -> _Translator:
+    """Returns `_keep` for a type that has the same form on both sides."""
     kind, arguments = unwrap(hint)
     if kind is bytes and any(hasattr(each, "encoder") for each in typing.get_args(hint)):
-        return value  # Types such as Base64Bytes have chosen their form.
+        return _keep  # Types such as Base64Bytes have chosen their form.
     if kind in UNIONS:
         options = [each for each in arguments if each is not type(None)]
-        if isinstance(value, (dict, list)):
-            options = [max(options, key=lambda each: _rate_option(value, each))]
-        if value is None or len(options) > 1:
-            return value
-        return _translate(value, options[0], config, convert)
+        return _make_union_translator(options, config, convert)
     if is_model(kind):
-        config = kind.model_config
-        if kind.__pydantic_root_model__:
-            return _translate(value, _find_hints(kind)["root"], config, convert)
-    if isinstance(value, dict):
-        for name in find_transient(kind):
-            field = getattr(kind, "model_fields", {}).get(name)
-            stored_name = getattr(field, "serialization_alias", None) or name
-            value = {k: v for k, v in value.items() if k != stored_name}
-        hints = _find_hints(kind)
-        other = arguments[-1] if arguments else Any
-        return {k: _translate(v, hints.get(k, other), config, convert) for k, v in value.items()}
-    if isinstance(value, list):
-        items = [each for each in arguments or _find_hints(kind).values() if each is not ...]
-        items = items or [Any]
-        return [_translate(v, items[i % len(items)], config, convert) for i, v in enumerate(value)]
-    return convert(value, kind, config)
+        return _find_model_translator(kind, convert)
+    has_parts = arguments or _has_fields(kind) or find_transient(kind)
+    is_converted = kind in (datetime.timedelta, bytes, decimal.Decimal) or _is_collection(kind)
+    if kind is typing.Literal or not (has_parts or is_converted):
+        return _keep
+    return _make_class_translator(kind, arguments, config, convert)
+
+
+def _make_union_translator(options: list[Any], config: Any, convert: _Convert) -> _Translator:
+    translators = [_make_translator(each, config, convert) for each in options]
+
+    def translate(value: Any) -> Any:
+        if len(options) == 1:
+            return None if value is None else translators[0](value)
+        if not isinstance(value, (dict, list)):
+            return value
+        rates = [_rate_option(value, each) for each in options]
+        return translators[rates.index(max(rates))](value)
+
+    return _keep if set(translators) == {_keep} else translate
+
+
+def _make_class_translator(
+    kind: Any, arguments: tuple[Any, ...], config: Any, convert: _Convert
+) -> _Translator:
+    """It makes the translators of its parts at their first use, since a type may contain itself."""
+
+    @functools.cache
+    def plan_object() -> tuple[dict[str, _Translator], _Translator, set[str]]:
+        fields = getattr(kind, "model_fields", {})
+        return (
+            {k: _make_translator(hint, config, convert) for k, hint in _find_hints(kind).items()},
+            _make_translator(arguments[-1] if arguments else Any, config, convert),
+            {
+                getattr(fields.get(k), "serialization_alias", None) or k
+                for k in find_transient(kind)
+            },
+        )
+
+    @functools.cache
+    def plan_list() -> list[_Translator]:
+        hints = [each for each in arguments or _find_hints(kind).values() if each is not ...]
+        return [_make_translator(each, config, convert) for each in hints] or [_keep]
+
+    def translate(value: Any) -> Any:
+        if isinstance(value, dict):
+            by_name, other, transient = plan_object()
+            return {
+                name: each if (part := by_name.get(name, other)) is _keep else part(each)
+                for name, each in value.items()
+                if name not in transient
+            }
+        if not isinstance(value, list):
+            return convert(value, kind, config)
+        if (parts := plan_list()) == [_keep]:
+            return value
+        return [part(each) for part, each in zip(itertools.cycle(parts), value)]
+
+    return translate

@@ -13,11 +13,13 @@ from collections.abc import Iterable
 from typing import Any
 
 from . import _hints as hints
-from ._codec import encode_json, from_json
+from ._codec import encode_json
 from ._errors import InvalidArgumentError
 from ._hints import is_model, list_options, unwrap
+from ._json_form import from_json
 
 
+@hints.cache_by_hint
 def find_attributes(row_type: Any) -> dict[str, str] | None:
     """Returns a type's fields by their names in JSON, or None if it declares none."""
     kind = unwrap(row_type)[0]
@@ -109,6 +111,22 @@ def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
                 from_json({field: value}, narrow_type(row_type, (field,)))
         except Exception as error:  # Validators and codecs raise errors of their own.
             raise InvalidArgumentError(f"invalid value for the field {field!r}: {error}") from error
+
+
+def are_plain_matches(row_type: Any, fields: dict[str, Any]) -> bool:
+    """Returns True if the types of the values already show that a query may compare them."""
+    for field, value in fields.items():
+        if type(value) not in _find_plain_types(row_type, field):
+            return False
+    return True
+
+
+@hints.cache_by_hint
+def _find_plain_types(row_type: Any, field: str) -> frozenset[object]:
+    if find_attributes(row_type) is None:
+        return hints.PLAIN
+    options = frozenset(list_options(find_hint(row_type, field)))
+    return options if options <= hints.PLAIN else frozenset()
 
 
 def check_compared(row_type: Any, fields: dict[str, Any]) -> None:

@@ -29,6 +29,7 @@ T = TypeVar("T")
 # These are the actions of SettleRequest in api/keel/tables.proto.
 FINISH, EXTEND, FAIL, RELEASE = 0, 1, 2, 4
 _ERROR_CHARACTERS_MAX = 1000
+_LIMIT_OF_SERVER = -1  # the server ends the page of a query before it gets too large
 
 
 class Step(NamedTuple):
@@ -65,8 +66,13 @@ def _make_row_step(operation: pb.RequestOp, table: Table[Any], id: Id, *more: Re
     return Step(operation, prefix(table._prefix) if is_unknown else key, [*pending, *more])
 
 
+def describe_get_row(table: Table[Any], key: bytes) -> dict[str, Any]:
+    """Returns the fields of a QueryRequest."""
+    return {"key": key, "fields": table._selected, "is_row": True}
+
+
 def make_get_row(table: Table[Any], id: Id) -> Step:
-    request = pb.QueryRequest(key=table._locate(id)[0], fields=table._selected, is_row=True)
+    request = describe_get_row(table, table._locate(id)[0])
     return _make_row_step(pb.RequestOp(request_query=request), table, id)
 
 
@@ -75,12 +81,20 @@ def make_scan(keys: Range, reverse: bool, limit: int) -> Step:
     return Step(pb.RequestOp(request_query=request), keys)
 
 
-def make_query(rows: Table[T] | Query[T], **options: object) -> tuple[Table[T], Step]:
-    query = rows.where() if isinstance(rows, Table) else rows
-    table, found = query._table, query._references
-    options = {"fields": table._selected, **query._fields, **options}
-    request = pb.QueryRequest(table=table.name, references=_to_messages(found), **options)
-    return table, Step(pb.RequestOp(request_query=request), prefix(table._prefix), found.values())
+def to_limit(limit: int | None) -> int:
+    return _LIMIT_OF_SERVER if limit is None else check_integer(limit, "limit", 1)
+
+
+def describe_query(query: Query[Any], options: Fields) -> dict[str, Any]:
+    """Returns the fields of a QueryRequest, except for its references."""
+    table = query._table
+    return {"table": table.name, "fields": table._selected, **query._fields, **options}
+
+
+def make_query(query: Query[Any], **options: object) -> Step:
+    found = query._references
+    request = describe_query(query, {"references": _to_messages(found), **options})
+    return Step(pb.RequestOp(request_query=request), prefix(query._table._prefix), found.values())
 
 
 def make_delete(key: bytes) -> Step:

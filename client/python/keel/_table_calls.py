@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from typing import Any, Callable, TypeVar, Union
 
 from . import _proto as pb
+from . import _table_reads as reads
 from ._core.methods import CREATE_TABLE, DROP_TABLE, LIST_TABLES
 from ._core.waiting import backoff_s, run_blocking
 from ._errors import InvalidArgumentError, WaitTimeoutError
@@ -124,7 +125,7 @@ class TableCalls:
 
     def get_row(self, table: Table[T], id: Id, *, timeout: Duration | None = None) -> T | None:
         """Returns a row, or None if it does not exist."""
-        return self.get_rows(table, [id], timeout=timeout)[0]
+        return run_blocking(reads.get_row(self._store, table, id, timeout))
 
     def get_rows(
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
@@ -192,13 +193,11 @@ class TableCalls:
         For example: `query(orders.where(user="ann"), reverse=True, limit=20)`. To get the next
         page, pass the `cursor` of this one.
         """
-        return run_blocking(
-            transact(self._store, lambda each: each.query(rows, reverse, limit, cursor), timeout)
-        )
+        return run_blocking(reads.query(self._store, rows, reverse, limit, cursor, timeout))
 
     def count(self, rows: Table[Any] | Query[Any], *, timeout: Duration | None = None) -> int:
         """Returns the number of rows in a table or a selection, without fetching them."""
-        return run_blocking(transact(self._store, lambda each: each.count(rows), timeout))
+        return run_blocking(reads.count(self._store, rows, timeout))
 
     def enqueue(
         self,
@@ -302,7 +301,7 @@ class AsyncTableCalls:
         self, table: Table[T], id: Id, *, timeout: Duration | None = None
     ) -> T | None:
         """Returns a row, or None if it does not exist."""
-        return (await self.get_rows(table, [id], timeout=timeout))[0]
+        return await reads.get_row(self._store, table, id, timeout)
 
     async def get_rows(
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
@@ -370,13 +369,11 @@ class AsyncTableCalls:
         For example: `query(orders.where(user="ann"), reverse=True, limit=20)`. To get the next
         page, pass the `cursor` of this one.
         """
-        return await transact(
-            self._store, lambda each: each.query(rows, reverse, limit, cursor), timeout
-        )
+        return await reads.query(self._store, rows, reverse, limit, cursor, timeout)
 
     async def count(self, rows: Table[Any] | Query[Any], *, timeout: Duration | None = None) -> int:
         """Returns the number of rows in a table or a selection, without fetching them."""
-        return await transact(self._store, lambda each: each.count(rows), timeout)
+        return await reads.count(self._store, rows, timeout)
 
     async def enqueue(
         self,

@@ -14,7 +14,7 @@ from ._codec import check_value_type, decode, decode_json, decode_objects, encod
 from ._errors import DecodeError, InvalidArgumentError
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
 from ._number import Number, Reference, find_pending
-from ._row_type import check_compared, check_indexed, narrow_type, set_field
+from ._row_type import are_plain_matches, check_compared, check_indexed, narrow_type, set_field
 from ._settings import Duration, to_ms
 
 T = TypeVar("T")
@@ -115,12 +115,14 @@ class Table(Generic[T]):
 
         None selects the rows that lack the field.
         """
-        for field, value in equal.items():
-            check_indexed(self._full_type, field, value)
-        found = find_pending(equal)
-        check_compared(self._full_type, equal | dict.fromkeys(found, 1))
-        known = {field: value for field, value in equal.items() if field not in found}
-        return Query(self, {"equal": encode_json(known)} if known else {}, found)
+        found: dict[str, Reference] = {}
+        if not are_plain_matches(self._full_type, equal):
+            for field, value in equal.items():
+                check_indexed(self._full_type, field, value)
+            found = find_pending(equal)
+            check_compared(self._full_type, equal | dict.fromkeys(found, 1))
+            equal = {field: value for field, value in equal.items() if field not in found}
+        return Query(self, {"equal": encode_json(equal)} if equal else {}, found)
 
     def _locate(self, id: Id) -> tuple[bytes, list[Reference]]:
         """Returns the key of a row in a transaction, and the pending insert that it needs."""
@@ -129,16 +131,19 @@ class Table(Generic[T]):
         return self._prefix + encode_id(id), []
 
     def _read_rows(self, result: pb.QueryResponse, inserts: Sequence[Reference]) -> list[Row[T]]:
-        kvs, start = list(result.rows), len(self._prefix)
+        kvs, start = result.rows[:], len(self._prefix)
         if values := decode_objects([kv.value for kv in kvs], self.type):
-            ids = [_decode_id(kv.key[start:], inserts) for kv in kvs]
-            rows = list(map(Row, ids, values))
+            rows = list(map(Row, _decode_ids([kv.key[start:] for kv in kvs], inserts), values))
         else:
             rows = [self._read_row(kv.key, kv.value, inserts) for kv in kvs]
         for each in result.pending_fields:
             if not isinstance(row := rows[each.row], _UnreadableRow):
                 set_field(row.value, each.reference.field, inserts[each.reference.insert])
         return rows
+
+    def _read_value(self, key: bytes, data: bytes) -> T:
+        values: list[T] | None = decode_objects([data], self.type)
+        return values[0] if values else self._read_row(key, data).value
 
     def _read_row(self, key: bytes, data: bytes, inserts: Sequence[Reference] = ()) -> Row[T]:
         id = _decode_id(key[len(self._prefix) :], inserts)
@@ -190,7 +195,11 @@ class Query(Generic[T]):
         return Query(self._table, {**self._fields, **texts, "order_by": field}, self._references)
 
 
-@dataclasses.dataclass(frozen=True)
+def to_query(rows: Table[T] | Query[T]) -> Query[T]:
+    return rows.where() if isinstance(rows, Table) else rows
+
+
+@dataclasses.dataclass(frozen=True, init=False)
 class Row(Generic[T]):
     """A row of a page.
 
@@ -201,6 +210,11 @@ class Row(Generic[T]):
 
     id: int | str | Reference
     value: T
+
+    def __init__(self, id: int | str | Reference, value: T) -> None:
+        # The constructor that a frozen dataclass gets takes half as long again.
+        attributes = self.__dict__
+        attributes["id"], attributes["value"] = id, value
 
 
 class _UnreadableRow(Row[Any]):
@@ -241,7 +255,7 @@ class UpdatedRow(Generic[T]):
         """The row as the update has left it. It is known after the commit, with `returns_row`."""
         if not self._text:
             raise InvalidArgumentError("the row is known only after the commit, with returns_row")
-        return self._table._read_row(self._table._locate(self._id)[0], self._text.encode()).value
+        return self._table._read_value(self._table._locate(self._id)[0], self._text.encode())
 
 
 class Queue(Generic[T]):
@@ -328,6 +342,15 @@ def encode_id(id: Id) -> bytes:
     if (match := _DECIMAL_ID.fullmatch(encoded)) and int(match[2]) <= INT64_MAX:
         return encoded[1:] if match[1] else encoded.zfill(NUMBER_DIGITS)
     return encoded
+
+
+def _decode_ids(ids: list[bytes], inserts: Sequence[Reference]) -> list[int | str | Reference]:
+    """The ids of most pages are all numbers, and one look at them together shows that."""
+    if set(map(len, ids)) == {NUMBER_DIGITS} and b"".join(ids).isdigit():
+        numbers: list[Any] = list(map(int, ids))
+        if max(numbers) <= INT64_MAX:
+            return numbers
+    return [_decode_id(id, inserts) for id in ids]
 
 
 def _decode_id(id: bytes, inserts: Sequence[Reference]) -> int | str | Reference:

@@ -12,19 +12,18 @@ from typing import Any, Callable, TypeVar
 
 from . import _proto as pb
 from ._errors import CompactedError, ConflictError, InvalidArgumentError, KeelError, NotFoundError
-from ._keys import Range, check_integer, prefix
+from ._keys import Range, prefix
 from ._number import Reference
 from ._operations import txn_method
-from ._steps import Step, make_get, make_get_row, make_modify, make_query
+from ._steps import Step, make_get, make_get_row, make_modify, make_query, to_limit
 from ._store import Store
-from ._tables import Id, Page, Query, RowRead, Table
+from ._tables import Id, Page, Query, RowRead, Table, to_query
 
 T = TypeVar("T")
 
 # These are the modes of TxnRequest in api/keel/kv.proto, and its limit.
-_STEPS, _PREVIEW = 1, 2
+_STEPS, PREVIEW = 1, 2
 _STEPS_MAX = 2000
-_LIMIT_OF_SERVER = -1  # the server ends the page of a query before it gets too large
 _COUNTERS = prefix("__keel/counters/")
 
 
@@ -41,6 +40,13 @@ def _can_touch(write: Step, read: Step) -> bool:
 
 def _lacks_digest(operation: pb.RequestOp) -> bool:
     return operation.HasField("request_query") and not operation.request_query.HasField("digest")
+
+
+def explain_foreign_reference() -> InvalidArgumentError:
+    return InvalidArgumentError(
+        "the reference is from another transaction, or from an earlier run of this "
+        "function: use it only on the transaction that has inserted the row"
+    )
 
 
 class Workspace:
@@ -65,10 +71,7 @@ class Workspace:
             raise InvalidArgumentError("the transaction has ended: use it only within its function")
         for reference in step.references:
             if not any(reference is own for own in self.references):
-                raise InvalidArgumentError(
-                    "the reference is from another transaction, or from an earlier run of this "
-                    "function: use it only on the transaction that has inserted the row"
-                )
+                raise explain_foreign_reference()
 
     def _left_s(self) -> float:
         if self._deadline is None:
@@ -132,7 +135,7 @@ class Workspace:
         revision = self._revision
         for read in reads:
             read.operation.request_query.revision = revision
-        request = pb.TxnRequest(mode=_PREVIEW, success=[each.operation for each in writes + reads])
+        request = pb.TxnRequest(mode=PREVIEW, success=[each.operation for each in writes + reads])
         is_long = len(request.success) > 1 or isinstance(reads[0].keys, Range)
         method = txn_method(writes=False, is_long=is_long)
         try:
@@ -180,19 +183,19 @@ class Workspace:
     async def query(
         self, rows: Table[T] | Query[T], reverse: bool, limit: int | None, cursor: str | None
     ) -> Page[T]:
-        limit = _LIMIT_OF_SERVER if limit is None else check_integer(limit, "limit", 1)
+        query = to_query(rows)
         page: Page[T] = Page()
         while True:
-            table, step = make_query(rows, reverse=reverse, limit=limit, cursor=cursor)
+            step = make_query(query, reverse=reverse, limit=to_limit(limit), cursor=cursor)
             (result,) = await self.read([step])
-            page.extend(table._read_rows(result, self.references))
+            page.extend(query._table._read_rows(result, self.references))
             cursor = page.cursor = result.cursor or None
-            if cursor is None or limit != _LIMIT_OF_SERVER:
+            if cursor is None or limit is not None:
                 return page
             self._deadline = None  # Each page of a long query gets the whole timeout.
 
     async def count(self, rows: Table[Any] | Query[Any]) -> int:
-        return (await self.read([make_query(rows, count_only=True, fields=())[1]]))[0].count
+        return (await self.read([make_query(to_query(rows), count_only=True, fields=())]))[0].count
 
     async def commit(self) -> bool:
         """Returns False after a conflict."""

@@ -47,6 +47,14 @@ def queue(client):
 
 
 @pytest.fixture
+def forget_codecs():
+    """Removes the codecs that the test registers, with the decoders that use them."""
+    yield
+    keel._hints.codecs.clear()
+    keel._hints._cache.clear()
+
+
+@pytest.fixture
 def environment(member):
     """The variables with which a program finds the member and the library under test."""
     library = pathlib.Path(keel.__file__).parents[1]

@@ -9,7 +9,6 @@ from typing import Optional, TypedDict, Union
 import pytest
 
 import keel
-from keel._hints import Codec
 
 BIG = 2**63 - 1
 
@@ -108,8 +107,8 @@ def test_no_query_has_a_decimal_value():
         keel.Table("a").where(total=decimal.Decimal(20))
 
 
-def test_an_index_may_use_a_decimal_that_a_codec_stores_as_an_integer(monkeypatch):
-    monkeypatch.setattr("keel._hints.codecs", {decimal.Decimal: Codec(int, int, decimal.Decimal)})
+def test_an_index_may_use_a_decimal_that_a_codec_stores_as_an_integer(forget_codecs):
+    keel.register_codec(decimal.Decimal, int, encode=int, decode=decimal.Decimal)
     keel.Table("a", Priced, indexes=["total"]).where(total=decimal.Decimal(20))
 
 

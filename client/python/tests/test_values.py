@@ -264,8 +264,7 @@ def test_a_decimal_keeps_the_digits_of_a_json_number():
     assert str(decode(b"k", f"[{digits}]".encode(), list[Decimal])[0]) == digits
 
 
-@mock.patch.dict("keel._hints.codecs")
-def test_a_codec_stores_what_would_be_refused():
+def test_a_codec_stores_what_would_be_refused(forget_codecs):
     with pytest.raises(keel.InvalidArgumentError, match="register_codec"):
         encode(Fraction(1, 3))
     keel.register_codec(Fraction, str, encode=str, decode=Fraction)
@@ -277,10 +276,32 @@ def test_a_codec_stores_what_would_be_refused():
         decode(b"k", b"1/0", Fraction)
 
 
+def test_a_codec_also_applies_to_a_type_that_was_read_before(forget_codecs):
+    Share = record("Share", part=Fraction)
+    assert decode_objects([b'{"part":"1/3"}'], Share) is None
+    keel.register_codec(Fraction, str, encode=str, decode=Fraction)
+    assert decode_objects([b'{"part":"1/3"}'], Share) == [Share(Fraction(1, 3))]
+
+
+def test_unions_that_are_equal_keep_the_order_of_their_options():
+    assert decode(b"k", b'["1"]', list[Union[str, Decimal]]) == ["1"]
+    assert decode(b"k", b'["1"]', list[Union[Decimal, str]]) == [Decimal(1)]
+
+
+def test_a_type_can_be_read_once_the_classes_that_it_names_are_defined(monkeypatch):
+    Early = record("Early", item="Later")
+    Early.__module__ = __name__
+    with pytest.raises(keel.DecodeError, match="Later"):
+        decode(b"k", b'{"item":{"name":"cup"}}', Early)
+    monkeypatch.setitem(globals(), "Later", Item)
+    assert decode(b"k", b'{"item":{"name":"cup"}}', Early) == Early(Item("cup"))
+
+
 def test_the_rows_of_a_page_never_run_into_each_other():
     assert decode_objects([b'{"a":1.5}', b"{}"], dict) == [{"a": 1.5}, {}]
     for values in [b'{"a":[1', b"2]},{},{}"], [b"{},{}"], [b"{}", b"null"], [b"{}", b""], [b"\xff"]:
         assert decode_objects(values, dict) is None
+    assert decode_objects([b"{}]"], dict) is None
 
 
 def test_endpoints_have_a_default_port_and_scheme():

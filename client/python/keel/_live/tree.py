@@ -15,7 +15,6 @@ import typing
 from collections.abc import Mapping
 from typing import Any
 
-from .._codec import from_json
 from .._errors import InvalidArgumentError
 from .._hints import (
     SEQUENCES,
@@ -28,6 +27,7 @@ from .._hints import (
     is_subclass,
     unwrap,
 )
+from .._json_form import from_json
 from .._pydantic import describe_problem
 
 _NONE = type(None)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import decimal
 import enum
+import functools
 import json
 import os
 import re
@@ -126,7 +127,7 @@ def check_value_type(kind: object) -> None:
 def decode(key: bytes, data: bytes, kind: type[T]) -> T:
     """Returns the value of a key as the given type."""
     try:
-        value: T = _decode(data, kind)
+        value: T = _find_reader(kind)(data)
         return value
     except Exception as error:  # Constructors and validators raise errors of their own.
         raise _decode_error(key, kind, error) from error
@@ -155,8 +156,9 @@ def decode_objects(values: list[bytes], kind: Any) -> list[Any] | None:
 def _find_record_decoder(hint: Any) -> Decoder | None:
     """Returns None unless the type is a record that is stored as JSON."""
     kind = unwrap(hint)[0]
-    is_json = is_record(kind) or hasattr(kind, "__required_keys__")
-    return find_decoder(hint, False) if is_json and not find_codec(kind) else None
+    if not (is_record(kind) or hasattr(kind, "__required_keys__")) or find_codec(kind):
+        return None
+    return find_decoder(hint, False)
 
 
 def decode_json(key: bytes, text: str, kind: type[T]) -> T:
@@ -174,43 +176,66 @@ def _decode_error(key: bytes, kind: object, error: Exception) -> DecodeError:
 
 
 def _decode(data: bytes, hint: Any) -> Any:
+    return _find_reader(hint)(data)
+
+
+@cache_by_hint
+def _find_reader(hint: Any) -> Callable[[bytes], Any]:
+    """Returns the function that reads a whole value of this type."""
     kind, arguments = unwrap(hint)
     if kind is str:
-        return data.decode()
+        return lambda data: data.decode()
     if codec := find_codec(kind):
-        return call_hiding_input(codec.decode, _decode(data, codec.stored_as))
+        return lambda data: call_hiding_input(codec.decode, _decode(data, codec.stored_as))
     if is_subclass(kind, bytes, bytearray, memoryview):
-        return kind(data)
-    if kind is int:
-        if not _INTEGER.fullmatch(data):
-            raise ValueError("the value is not a decimal number")
-        return int(data)
-    if kind is float:
-        return to_float(data)
+        return lambda data: kind(data)
+    if kind in (int, float):
+        return _read_integer if kind is int else to_float
     if hasattr(kind, "FromString"):
-        return kind.FromString(data)
+        return lambda data: kind.FromString(data)
     if kind in UNIONS:
         options = [each for each in arguments if each is not type(None)]
         if any(map(_is_raw, options)):
-            return _decode_raw_union(data, options)
+            return lambda data: _decode_raw_union(data, options)
         if len(options) == 1:
-            is_null = data == b"null" and not is_subclass(unwrap(options[0])[0], enum.Enum)
-            return None if is_null else _decode(data, options[0])
-    text = data.decode()
+            null = None if is_subclass(unwrap(options[0])[0], enum.Enum) else b"null"
+            return lambda data: None if data == null else _decode(data, options[0])
     if hint in (dict, list):  # Without types there is nothing to convert.
-        document = json.loads(text)
-        return hint() if document is None else expect(document, hint)
+        return functools.partial(_read_untyped, hint)
     # A value that is a string in JSON is stored without its quotes.
-    readings: list[Callable[[str], Any]] = [_DECODER.decode, str]
-    if kind is typing.Literal or is_subclass(kind, str, enum.Enum, *TIMES, *TEXTS):
-        readings.reverse()
-    errors = []
-    for read in readings:
+    is_text = kind is typing.Literal or is_subclass(kind, str, enum.Enum, *TIMES, *TEXTS)
+    readings = (str, _parse) if is_text else (_parse, str)
+    return functools.partial(_read_either, find_decoder(hint, False), *readings)
+
+
+def _read_integer(data: bytes) -> int:
+    if not _INTEGER.fullmatch(data):
+        raise ValueError("the value is not a decimal number")
+    return int(data)
+
+
+def _read_untyped(kind: type, data: bytes) -> Any:
+    document = json.loads(data.decode())
+    return kind() if document is None else expect(document, kind)
+
+
+def _read_either(convert: Decoder, first: Decoder, second: Decoder, data: bytes) -> Any:
+    text, errors = data.decode(), []
+    for read in first, second:
         try:
-            return from_json(read(text), hint)
+            return convert(read(text))
         except (TypeError, ValueError, ArithmeticError) as error:
             errors.append(error)
     raise errors[0]
+
+
+def _parse(text: str) -> Any:
+    """Saves the search for white space around an object, which few values have."""
+    if text[:1] == "{":
+        document, end = _DECODER.raw_decode(text)
+        if end == len(text):
+            return document
+    return _DECODER.decode(text)
 
 
 def _is_raw(hint: Any) -> bool:

@@ -35,7 +35,14 @@ from ._hints import (
     unwrap,
 )
 from ._number import Number
-from ._pydantic import MICROSECOND, ModelError, call_hiding_input, dump_model, load_model
+from ._pydantic import (
+    MICROSECOND,
+    ModelError,
+    call_hiding_input,
+    dump_model,
+    hide_input,
+    load_model,
+)
 from ._round_trip import ADVICE, check_copy, is_record, list_fields
 
 Decoder = Callable[[Any], Any]
@@ -55,10 +62,12 @@ def to_json(value: Any, check: bool = False) -> Any:
         return value
     if isinstance(value, Number):
         return value.value
+    if kind is dict and PLAIN.issuperset(map(type, value.values())) and _has_text_keys(value):
+        return value
     if check and kind in (list, set, frozenset, dict, collections.defaultdict):
         _check_distinct(value.values() if isinstance(value, dict) else value)
     if kind in (dict, collections.defaultdict):
-        if all(type(name) is str for name in value):
+        if _has_text_keys(value):
             return {name: to_json(each, check) for name, each in value.items()}
         items = {_to_name(name, check): to_json(each, check) for name, each in value.items()}
         if len(items) < len(value) or len({isinstance(name, str) for name in value}) > 1:
@@ -74,6 +83,10 @@ def to_json(value: Any, check: bool = False) -> Any:
         return document
     declared = check_copy(value, lambda: from_json(document, infer_hint(value)))
     return document if declared is value else to_json(declared, check)
+
+
+def _has_text_keys(items: dict[Any, Any]) -> bool:
+    return {str}.issuperset(map(type, items))
 
 
 def _check_distinct(items: Any) -> None:
@@ -233,15 +246,23 @@ def _make_dataclass_decoder(kind: Any, arguments: tuple[Any, ...], strict: bool)
                 except (TypeError, ValueError) as error:
                     wrapper = ModelError if isinstance(error, ModelError) else ValueError
                     raise wrapper(f"{name}: {error}") from error
-        if not set_later:
-            return call_hiding_input(kind, **fields)
-        others = {name: fields.pop(name) for name in set_later if name in fields}
-        record = call_hiding_input(kind, **fields)
-        for name, value in others.items():
-            object.__setattr__(record, name, value)
-        return record
+        others = _take_out(fields, set_later) if set_later else ()
+        try:
+            record = kind(**fields)
+        except ValueError as error:
+            if (replacement := hide_input(error)) is None:
+                raise
+        else:
+            for name, value in others:
+                object.__setattr__(record, name, value)
+            return record
+        raise replacement
 
     return decode
+
+
+def _take_out(fields: dict[str, Any], names: list[str]) -> list[tuple[str, Any]]:
+    return [(name, fields.pop(name)) for name in names if name in fields]
 
 
 def _make_typed_dict_decoder(kind: Any, strict: bool) -> Decoder:

@@ -42,17 +42,25 @@ def describe_problem(problem: Any) -> str:
     return str(problem["type" if may_quote else "msg"])
 
 
-def call_hiding_input(function: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
-    """Calls a function that may raise a ValidationError, whose text would show secrets."""
-    try:
-        return function(*arguments, **named)
-    except ValueError as error:
-        if not (hasattr(error, "errors") and hasattr(error, "error_count")):
-            raise
-        first = error.errors()[0]
-    # Outside of the handler, the new error keeps no link to the old one.
+def hide_input(error: ValueError) -> ModelError | None:
+    """Returns a replacement for a ValidationError, whose text would show secrets.
+
+    Raise it outside of the handler, so that it keeps no link to the old error.
+    """
+    if not (hasattr(error, "errors") and hasattr(error, "error_count")):
+        return None
+    first = error.errors()[0]
     path = ".".join(map(str, first["loc"]))
-    raise ModelError(f"{path}: {describe_problem(first)}".removeprefix(": "))
+    return ModelError(f"{path}: {describe_problem(first)}".removeprefix(": "))
+
+
+def call_hiding_input(function: Callable[[Any], Any], argument: Any) -> Any:
+    try:
+        return function(argument)
+    except ValueError as error:
+        if (replacement := hide_input(error)) is None:
+            raise
+    raise replacement
 
 
 def dump_model(model: Any) -> Any:

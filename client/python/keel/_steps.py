@@ -68,7 +68,7 @@ def _make_row_step(operation: pb.RequestOp, table: Table[Any], id: Id, *more: Re
 
 def describe_get_row(table: Table[Any], key: bytes) -> dict[str, Any]:
     """Returns the fields of a QueryRequest."""
-    return {"key": key, "fields": table._selected, "is_row": True}
+    return {"key": key, "is_row": True, **table._selection}
 
 
 def make_get_row(table: Table[Any], id: Id) -> Step:
@@ -88,7 +88,7 @@ def to_limit(limit: int | None) -> int:
 def describe_query(query: Query[Any], options: Fields) -> dict[str, Any]:
     """Returns the fields of a QueryRequest, except for its references."""
     table = query._table
-    return {"table": table.name, "fields": table._selected, **query._fields, **options}
+    return {"table": table.name, **table._selection, **query._fields, **options}
 
 
 def make_query(query: Query[Any], **options: object) -> Step:

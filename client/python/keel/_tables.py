@@ -74,7 +74,7 @@ class Table(Generic[T]):
         self.name = name
         self.type: builtins.type[T] = type
         self._full_type: Any = type
-        self._selected: tuple[str, ...] = ()
+        self._selection: Fields = {}  # the fields of a QueryRequest that make this view
         self._prefix = encode_key(name) + b"/"
         self._definition = pb.CreateTableRequest(
             name=name,
@@ -98,8 +98,8 @@ class Table(Generic[T]):
         In a transaction, a change of another field is no conflict for such a read.
         """
         view: Table[Any] = copy.copy(self)
-        view._selected = tuple(dict.fromkeys((field, *more)))
-        view.type = narrow_type(self._full_type, view._selected)
+        fields = tuple(dict.fromkeys((field, *more)))
+        view._selection, view.type = {"fields": fields}, narrow_type(self._full_type, fields)
         return view
 
     def by_id(self, id: Id) -> RowRead[T | None]:
@@ -142,15 +142,21 @@ class Table(Generic[T]):
         return rows
 
     def _read_value(self, key: bytes, data: bytes) -> T:
-        values: list[T] | None = decode_objects([data], self.type)
-        return values[0] if values else self._read_row(key, data).value
+        try:
+            return decode(key, data, self.type)
+        except DecodeError as error:
+            row = self._make_unreadable(_decode_id(key[len(self._prefix) :], ()), error)
+        return row.value
 
-    def _read_row(self, key: bytes, data: bytes, inserts: Sequence[Reference] = ()) -> Row[T]:
+    def _read_row(self, key: bytes, data: bytes, inserts: Sequence[Reference]) -> Row[T]:
         id = _decode_id(key[len(self._prefix) :], inserts)
         try:
             return Row(id, decode(key, data, self.type))
         except DecodeError as error:
-            return _UnreadableRow(id, f"the row {id!r} of the table {self.name!r}", error.__cause__)
+            return self._make_unreadable(id, error)
+
+    def _make_unreadable(self, id: object, error: DecodeError) -> Row[T]:
+        return _UnreadableRow(id, f"the row {id!r} of the table {self.name!r}", error.__cause__)
 
 
 def list_ids(ids: Iterable[Id]) -> list[Id]:
@@ -333,6 +339,8 @@ class Task(Generic[T]):
 
 
 def encode_id(id: Id) -> bytes:
+    if type(id) is int and 0 <= id <= INT64_MAX:
+        return b"%0*d" % (NUMBER_DIGITS, id)
     if isinstance(id, Reference) and id._own_id:
         return id._own_id
     if isinstance(id, (int, Number)):

@@ -84,7 +84,7 @@ def test_an_interrupted_attempt_is_no_empty_reply(member):
 
     with keel.Client(member.endpoint) as client:
         client.get("a")
-        with mock.patch.object(transport.Exchange, "_read_response", interrupt):
+        with mock.patch.object(transport.Exchange, "_receive", interrupt):
             with pytest.raises(KeyboardInterrupt):
                 client.put("a", 1)  # while it opens its session
         client.put("a", 2)
@@ -93,7 +93,7 @@ def test_an_interrupted_attempt_is_no_empty_reply(member):
 def test_a_full_socket_that_takes_no_bytes_lets_the_call_wait():
     # That is how a TLS socket of gevent says that it would block.
     exchange = mock.Mock(**{"_socket.send.side_effect": [0]})
-    next(transport.Exchange._send(exchange, b"request"))
+    assert transport.Exchange._send(exchange, b"request") == b"request"
     assert exchange.wants_to_write is True
 
 

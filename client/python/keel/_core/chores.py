@@ -13,7 +13,7 @@ import logging
 import math
 import time
 import types
-from collections.abc import Coroutine, Generator, Hashable, Sequence
+from collections.abc import Awaitable, Coroutine, Generator, Hashable, Sequence
 from typing import Any, Callable
 
 from .hedging import DELAY_S_MIN
@@ -92,17 +92,20 @@ class Chores:
         for chore in self._adopt(time.monotonic()):
             chore.coroutine.close()
 
-    async def wait(
+    def wait(
         self, waiter: Waiter | None, exchanges: Sequence[Exchange], timeout_s: float
-    ) -> None:
+    ) -> Awaitable[object]:
         """Waits for the exchanges, and may return early. A chore passes no waiter."""
-        timeout_s = min(timeout_s, WAIT_S_MAX)
         if waiter is None:
-            await pause(exchanges, timeout_s)
-            return
+            return pause(exchanges, min(timeout_s, WAIT_S_MAX))
         now = time.monotonic()
         if now < self._ticks_again_at and not self._parked:
-            return await waiter.poll(exchanges, min(timeout_s, self._due_at - now))
+            return waiter.poll(exchanges, min(timeout_s, WAIT_S_MAX, self._due_at - now))
+        return self._wait_with_chores(waiter, exchanges, min(timeout_s, WAIT_S_MAX), now)
+
+    async def _wait_with_chores(
+        self, waiter: Waiter, exchanges: Sequence[Exchange], timeout_s: float, now: float
+    ) -> None:
         chores = self._adopt(now)
         try:
             if now >= self._ticks_again_at:

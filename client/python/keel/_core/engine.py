@@ -65,7 +65,8 @@ class Engine:
                 "this client has started its thread before gevent patched the process: call "
                 "gevent.monkey.patch_all() first, and do not give gunicorn --preload"
             )
-        call = Call(self.cluster, method, request.SerializeToString(), timeout_s)
+        # This skips the search for missing required fields, of which the API has none.
+        call = Call(self.cluster, method, request.SerializePartialToString(), timeout_s)
         # The engine's tasks inherit the trace of the request that has started them, but outlive it.
         # They take no slot, because the renewal of a lease must not wait for the program's calls.
         if thread.is_current:

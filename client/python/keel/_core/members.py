@@ -27,9 +27,7 @@ class Member:
         self.cluster_id = 0
         self.is_learner = False
         self.is_silent = False
-        self.fenced_at = (
-            -math.inf
-        )  # when it has last refused as fenced, unless it has answered since
+        self.fenced_at = -math.inf  # when it has last refused as fenced, until it answers again
         self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
         self.round_trip_s = 0.0
         self.failures = 0

@@ -24,22 +24,26 @@ class Session:
         self._acknowledged = 0  # all writes up to this one have ended
         # The key is the write itself, because an interrupt may keep it from learning its sequence.
         # It is weak, here and in Slots, because an interrupt may also keep it from calling release.
-        self._running: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
+        # The containers of weakref would do the same, but they take several times as long.
+        self._running: dict[weakref.ref[object], int] = {}
 
     def take(self, write: object) -> int:
         """Returns the next sequence, or 0 if the write must wait for room."""
         with self._lock:
             if self._last - self._acknowledged >= _WINDOW:
                 return 0
-            self._running[write] = self._last + 1
+            self._running[weakref.ref(write)] = self._last + 1
             self._last += 1
             return self._last
 
     def release(self, write: object) -> None:
         """Ends a write, whatever its outcome. The cluster then refuses late copies of it."""
         with self._lock:
-            self._running.pop(write, None)
-            self._acknowledged = next(iter(self._running.values()), self._last + 1) - 1
+            running = self._running
+            running.pop(weakref.ref(write), None)
+            while running and (oldest := next(iter(running)))() is None:
+                running.pop(oldest, None)
+            self._acknowledged = running[oldest] - 1 if running else self._last
 
     def is_oldest(self, sequence: int) -> bool:
         return sequence <= self._acknowledged + 1
@@ -59,7 +63,7 @@ class Slots:
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
-        self._holders: weakref.WeakSet[object] = weakref.WeakSet()
+        self._holders: set[weakref.ref[object]] = set()
         self._waiting: collections.OrderedDict[object, Signal] = collections.OrderedDict()
 
     def take(self, call: object) -> Signal | None:
@@ -67,14 +71,14 @@ class Slots:
         with self._lock:
             if len(self._holders) >= _CALLS_MAX:
                 return self._waiting.setdefault(call, Signal())
-            self._holders.add(call)
+            self._holders.add(weakref.ref(call, self._holders.discard))
             return None
 
     def release(self, call: object) -> None:
         with self._lock:
-            self._holders.discard(call)
+            self._holders.discard(weakref.ref(call))
             self._waiting.pop(call, None)
             if self._waiting and len(self._holders) < _CALLS_MAX:
                 successor, turn = self._waiting.popitem(last=False)
-                self._holders.add(successor)
+                self._holders.add(weakref.ref(successor, self._holders.discard))
                 turn.set()

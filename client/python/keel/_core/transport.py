@@ -44,6 +44,8 @@ _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECTING = (errno.EINPROGRESS, errno.EALREADY, errno.EWOULDBLOCK)
 # With these, a member explains its refusals, and a fenced one refuses every call.
 _HEADERS = "connect-protocol-version: 1\r\nkeel-details: true\r\nkeel-avoid-fenced: true\r\n"
+# A member begins its replies with exactly these bytes. Only other heads need to be parsed.
+_USUAL_HEAD = b"HTTP/1.1 200 OK\r\ncontent-type: application/proto\r\ncontent-length: %d"
 _FIELD = re.compile(rb"\r\n(content-type|content-length|transfer-encoding|connection): *([^\r]*)")
 
 
@@ -52,6 +54,7 @@ class Pool:
 
     def __init__(self, address: Address) -> None:
         self.address = address
+        self.headers = f"host: {address}\r\n{_HEADERS}"  # those that all requests have
         self.uploads: dict[Exchange, int] = {}  # those in flight, with their sizes
         self.is_closed = self._is_shrinking = False
         self._idle: list[tuple[socket.socket, float]] = []
@@ -90,9 +93,11 @@ class Pool:
                 self._is_shrinking = False
 
     def drop_idle(self, before: float = float("inf"), keep: int = 0) -> None:
-        with contextlib.suppress(IndexError):
+        try:
             while len(self._idle) > keep and self._idle[0][1] < before:
                 self._idle.pop(0)[0].close()
+        except IndexError:  # Another thread has taken the last one.
+            pass
 
     def _shrink(self) -> None:
         """This needs a thread, because no call may follow a burst."""
@@ -137,21 +142,20 @@ class Exchange:
         self.sent_at = self.moved_at = time.monotonic()  # the latter is that of the last bytes
         self.messages: list[bytes] = []
         self._files, self._is_stream = files, is_stream
-        self._type = b"application/connect+proto" if is_stream else b"application/proto"
-        self._body = bytearray()
+        self._type = "application/connect+proto" if is_stream else "application/proto"
+        head = f"POST {path} HTTP/1.1\r\n{pool.headers}"
+        for name, value in metadata:
+            head += f"{name}: {value}\r\n"
         if len(request) >= _UPLOAD_BYTES_MIN:
             pool.uploads[self] = len(request)
             self.queued_bytes = pool.upload_bytes
         if is_stream:
             request = b"\0" + len(request).to_bytes(4, "big") + request
-        head = f"POST {path} HTTP/1.1\r\nhost: {pool.address}\r\n{_HEADERS}"
-        for name, value in metadata:
-            head += f"{name}: {value}\r\n"
         if len(request) >= _ANNOUNCED_BYTES_MIN:
             head += "expect: 100-continue\r\n"
-        form = b"%bcontent-type: %b\r\ncontent-length: %d\r\n\r\n"
-        self._steps = self._run(form % (head.encode(), self._type, len(request)), request)
-        self.step()
+        head = f"{head}content-type: {self._type}\r\ncontent-length: {len(request)}\r\n\r\n"
+        self._steps = self._run(head.encode(), request)
+        next(self._steps, None)
 
     def step(self) -> None:
         """Does what it can without waiting. It may be called at any time."""
@@ -168,12 +172,24 @@ class Exchange:
                 self._socket, self.descriptor, is_new = idle, idle.fileno(), False
             else:
                 yield from self._connect()
-            data = (yield from self._request(head, body)) if self.is_wanted else b""
+            if not self.is_wanted:
+                return self._give_back()
+            data = b""
+            if len(body) >= _ANNOUNCED_BYTES_MIN:
+                head, data = b"", (yield from self._announce(head))
+            if not data:
+                self.is_sent = True
+                rest: bytes | memoryview = head + body
+                while rest := self._send(rest):
+                    yield
+                data = yield from self._receive()
             is_new = False
-            if not data or (yield from self._read_response(data)):
-                connection, self._socket = self._socket, None
-                assert connection is not None
-                self.pool.give_back(connection, self.moved_at)
+            head, _, reply = data.partition(b"\r\n\r\n")
+            if reply and head == _USUAL_HEAD % len(reply) and not self._is_stream:
+                self.reply = reply
+                self._give_back()
+            elif (yield from self._read_response(data)):
+                self._give_back()
         except TlsError as error:
             self.failure = Failure("unavailable", str(error), diagnosis=error)
         except OSError as error:
@@ -188,8 +204,15 @@ class Exchange:
             raise
         finally:
             self.is_done = True
-            self.pool.uploads.pop(self, None)
-            self._use(None)
+            if self.queued_bytes:
+                self.pool.uploads.pop(self, None)
+            if self._socket is not None:
+                self._use(None)
+
+    def _give_back(self) -> None:
+        connection, self._socket = self._socket, None
+        assert connection is not None
+        self.pool.give_back(connection, self.moved_at)
 
     def _use(self, connection: socket.socket | None) -> None:
         if self._socket is not None:
@@ -254,32 +277,27 @@ class Exchange:
                     self.wants_to_write = isinstance(error, ssl.SSLWantWriteError)
                 yield
 
-    def _request(self, head: bytes, body: bytes) -> Generator[None, None, bytes]:
-        """Returns the beginning of the response."""
-        if len(body) >= _ANNOUNCED_BYTES_MIN:
-            yield from self._send(head)
-            head, data = b"", (yield from self._receive_head())
-            if data[9:12] != b"100":
-                return data
-        self.is_sent = True
-        yield from self._send(head + body)
-        return (yield from self._receive_head())
+    def _announce(self, head: bytes | memoryview) -> Generator[None, None, bytes]:
+        """Returns the beginning of the response, or nothing if the member wants the body."""
+        while head := self._send(head):
+            yield
+        data = yield from self._complete_head((yield from self._receive()))
+        return b"" if data[9:12] == b"100" else data
 
-    def _send(self, request: bytes) -> Generator[None, None, None]:
+    def _send(self, rest: bytes | memoryview) -> bytes | memoryview:
+        """Returns the part for which the socket has no room."""
         assert self._socket is not None
-        rest = memoryview(request)
-        while rest:
-            try:
-                if not (sent := self._socket.send(rest)):
-                    raise BlockingIOError  # gevent's TLS returns 0 instead.
-                rest = rest[sent:]
+        try:
+            # gevent's TLS returns 0 if it would block.
+            while rest and (sent := self._socket.send(rest)):
+                rest = memoryview(rest)[sent:] if sent < len(rest) else b""
                 self.moved_at = time.monotonic()
-            except _WOULD_BLOCK:
-                self.wants_to_write = True
-                yield
-            except OSError:
-                break  # The member may have said why it has closed the connection.
-        self.wants_to_write = False
+        except _WOULD_BLOCK:
+            pass
+        except OSError:
+            rest = b""  # The member may have said why it has closed the connection.
+        self.wants_to_write = len(rest) > 0
+        return rest
 
     def _receive(self) -> Generator[None, None, bytes]:
         assert self._socket is not None
@@ -294,8 +312,7 @@ class Exchange:
             self.moved_at = time.monotonic()
             return data
 
-    def _receive_head(self) -> Generator[None, None, bytes]:
-        data = yield from self._receive()
+    def _complete_head(self, data: bytes) -> Generator[None, None, bytes]:
         while (is_http := data.startswith(b"HTTP/"[: len(data)])) and b"\r\n\r\n" not in data:
             if len(data) >= _READ_BYTES:
                 raise ValueError("its head is too long")
@@ -306,9 +323,10 @@ class Exchange:
 
     def _read_response(self, data: bytes) -> Generator[None, None, bool]:
         """Returns whether the connection can take another request."""
+        data, self._body = (yield from self._complete_head(data)), bytearray()
         end = data.find(b"\r\n\r\n")
         status, fields = int(data[9:12]), dict(_FIELD.findall(data[:end].lower()))
-        is_reply = status == 200 and fields.get(b"content-type") == self._type
+        is_reply = status == 200 and fields.get(b"content-type") == self._type.encode()
         self._is_stream &= is_reply
         data, missing = data[end + 4 :], 0
         if b"transfer-encoding" in fields:

@@ -220,15 +220,10 @@ def _make_literal_decoder(options: tuple[Any, ...]) -> Decoder:
 def _make_dataclass_decoder(kind: Any, arguments: tuple[Any, ...], strict: bool) -> Decoder:
     @functools.cache
     def list_decoders() -> list[tuple[str, Any, Decoder]]:
-        """A value that has the plain type of its field needs no call of the decoder."""
-        return [
-            (
-                name,
-                hint if type(hint) is type and hint in PLAIN else None,
-                find_decoder(hint, strict),
-            )
-            for name, hint in find_fields(kind, arguments).items()
-        ]
+        hints = find_fields(kind, arguments)
+        # A value that has the plain type of its field needs no call of the decoder.
+        plain = {name: each for name, each in hints.items() if type(each) is type and each in PLAIN}
+        return [(name, plain.get(name), find_decoder(each, strict)) for name, each in hints.items()]
 
     set_later = [each.name for each in dataclasses.fields(kind) if not each.init]
 

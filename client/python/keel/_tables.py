@@ -214,18 +214,29 @@ class Row(Generic[T]):
         value: It raises `DecodeError` if the row does not fit the type. An update can repair that.
     """
 
+    __slots__ = ("id", "value")
     id: int | str | Reference
     value: T
 
     def __init__(self, id: int | str | Reference, value: T) -> None:
-        # The constructor that a frozen dataclass gets takes half as long again.
-        attributes = self.__dict__
-        attributes["id"], attributes["value"] = id, value
+        _set_id(self, id)
+        _set_value(self, value)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Row, (self.id, self.value)
+
+
+# These get past a frozen class more quickly than the constructor that dataclasses would make.
+_set_id, _set_value = (vars(Row)[name].__set__ for name in Row.__slots__)
 
 
 class _UnreadableRow(Row[Any]):
     def __init__(self, id: object, name: str, cause: BaseException | None) -> None:
-        vars(self).update(id=id, _name=name, _cause=cause)
+        _set_id(self, id)
+        vars(self).update(_name=name, _cause=cause)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _UnreadableRow, (self.id, self._name, self._cause)
 
     def __getattr__(self, attribute: str) -> Any:
         if attribute != "value":

@@ -5,7 +5,8 @@ Each caller has a client of its own, and waits for a reply before its next call.
 
   writes  new orders and changes of a status, half each
   reads   gets, and pages of a user's newest 20 orders
-  python  the same reads from Python, with Keel's library and with psycopg; each caller is a process
+  python  the same reads from Python, with Keel's library and with psycopg; each caller is a process. It also reads pages
+          of 4,000 invoices, which have a time, an enum, a decimal and a list, as dataclasses and as Pydantic models
   cold    the same reads from Go after a restart, with little memory for each server and its page cache
   slow    the same as cold, on a disk that delays each read
 
@@ -35,6 +36,7 @@ from tests.support.settings import ROOT
 
 PARTS = ("writes", "reads", "python", "cold", "slow")
 READS = {"get": "get an order", "page": "a user's newest 20 orders"}
+PYTHON_READS = {**READS, "invoices": "20 invoices as dataclasses", "models": "20 invoices as Pydantic models"}
 FIGURES = {
     "p50_ms": "p50, ms",
     "p99_ms": "p99, ms",
@@ -44,6 +46,7 @@ FIGURES = {
     "written_kb": "written, KB",
     "disk_reads": "disk reads",
 }
+PYTHON_CALLER = (sys.executable, "-B", pathlib.Path(__file__).with_name("shop_python.py"))
 PYTHON_CALLERS = 4
 ORDERS_MIN, CALLERS_MAX = 20, 90  # A user has 20 orders, and PostgreSQL accepts 100 connections.
 IMPORTS_A_SECOND_MIN = 500
@@ -177,6 +180,7 @@ class Run:
         self.options = options
         self.results = {}  # for the label of each load: for the name of each store, its figures
         self.notes = []
+        self.environment = dict(os.environ, PYTHONPATH=os.pathsep.join(map(str, find_python_packages(options))))
         self.has_failed = False
         self.parts = [part for part in PARTS if part in options.only]
         self.limits_memory = bool({"cold", "slow"} & set(self.parts)) and options.memory_mib > 0 and can_limit_memory()
@@ -223,15 +227,14 @@ class Run:
         options = self.options
         flags = [f"-address={store.address}", f"-rows={options.rows}", f"-load={load}", f"-duration={seconds:f}s", f"-warm-up={options.seconds / 3:f}s"]
         if in_python:
-            commands = [[sys.executable, "-B", pathlib.Path(__file__).with_name("shop_python.py"), *flags]] * PYTHON_CALLERS
+            commands = [[*PYTHON_CALLER, *flags]] * PYTHON_CALLERS
         else:
             commands = [[options.client, f"-callers={options.callers}", *flags]]
         label = f"{label}, {PYTHON_CALLERS if in_python else options.callers} callers"
         show_progress(f"{store.name}: {label}")
         settle(store, min(SETTLE_S_MAX, options.seconds))
         with contextlib.ExitStack() as stack:
-            environment = dict(os.environ, PYTHONPATH=os.pathsep.join(map(str, options.python_path)))
-            callers = [stack.enter_context(start_caller(command, options.seconds + seconds + STEP_S_MAX, environment)) for command in commands]
+            callers = [stack.enter_context(start_caller(command, options.seconds + seconds + STEP_S_MAX, self.environment)) for command in commands]
             for caller in callers:
                 read_line(caller)
             (reads_before, written_before), cpu_before = disk_counters(folder), server_cpu_s(store)
@@ -249,9 +252,16 @@ class Run:
         with store.report_background_work(self.note):
             self.measure(store, folder, "new orders and changes of a status", "mix", seconds=self.options.write_seconds)
 
-    def read(self, store, folder, condition="", in_python=False):
+    def read(self, store, folder, condition=""):
         for load in self.options.reads:
-            self.measure(store, folder, READS[load] + condition, load, seconds=self.options.seconds, in_python=in_python)
+            if load in READS:
+                self.measure(store, folder, READS[load] + condition, load, seconds=self.options.seconds)
+
+    def read_from_python(self, store, folder):
+        subprocess.run([*PYTHON_CALLER, f"-address={store.address}", f"-rows={self.options.rows}", "-load=fill"],
+                       env=self.environment, check=True, timeout=STEP_S_MAX)
+        for load in self.options.reads:
+            self.measure(store, folder, f"{PYTHON_READS[load]}, from Python", load, seconds=self.options.seconds, in_python=True)
 
     def read_from_disk(self, store, folder, condition):
         show_progress(f"{store.name}: starting with an empty page cache")
@@ -270,7 +280,7 @@ class Run:
             self.fill(store, folder)
             in_memory = {"writes": lambda: self.write(store, folder),
                          "reads": lambda: self.read(store, folder),
-                         "python": lambda: self.read(store, folder, ", from Python", in_python=True)}
+                         "python": lambda: self.read_from_python(store, folder)}
             if parts := [part for part in self.parts if part in in_memory]:
                 with store.serve(folder):
                     for part in parts:
@@ -285,6 +295,15 @@ class Run:
                 show_progress(f"{store.name}: copying the data to the slow disk")
                 with self.attempt(store, "the part slow"), copy_to_slow_disk(folder, self.options.slow_reads, self.options.read_us) as copy:
                     self.read_from_disk(store, copy, f", {self.options.read_us / 1000:g} ms for each disk read")
+
+
+def find_python_packages(options):
+    folders = [options.python_library]
+    if "python" in options.only:
+        folders.append(fetch_from_pypi("pydantic-2", "pydantic==2.*"))
+        if options.store != "keel":
+            folders.append(fetch_from_pypi("psycopg-3", "psycopg[binary]==3.*"))
+    return folders
 
 
 def can_limit_memory():
@@ -338,7 +357,7 @@ def parse_options():
     parser.add_argument("--python-library", type=pathlib.Path, default=ROOT / "client/python", metavar="FOLDER")
     parser.add_argument("--store", choices=["keel", "postgres"], help="run only this store")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, metavar="PART", help=" ".join(PARTS))
-    parser.add_argument("--reads", nargs="+", choices=READS, default=READS, metavar="LOAD", help=" ".join(READS))
+    parser.add_argument("--reads", nargs="+", choices=PYTHON_READS, default=PYTHON_READS, metavar="LOAD", help="get page; from Python also invoices models")
     parser.add_argument("--rows", type=int, default=1_000_000, help="the number of imported orders")
     parser.add_argument("--keep", type=pathlib.Path, metavar="FOLDER",
                         help="keep the imported orders here; later runs with as many rows begin with a copy of them")
@@ -358,7 +377,6 @@ def parse_options():
 def main():
     options = parse_options()
     options.client = options.client or build_client()
-    options.python_path = [options.python_library]
     run = Run(options)
     require(options.client, *[options.slow_reads] * ("slow" in run.parts))
     stores, title = [], f"{options.rows:,} orders; {describe_machine()}"
@@ -370,8 +388,6 @@ def main():
         require(programs / "postgres")
         stores.append(LongPostgres(programs))
         title += f"; PostgreSQL {run_tool(str(programs / 'postgres'), '--version').split()[2]}"
-        if "python" in run.parts:
-            options.python_path.append(fetch_from_pypi("psycopg-3", "psycopg[binary]==3.*"))
     try:
         for store in stores:
             run.run_store(store)

@@ -56,6 +56,7 @@ endfunction()
 
 keel_protos(peer_api PROTOS keel/peer.proto)
 keel_protos(errors_api PROTOS keel/errors.proto)
+keel_protos(batch_api PROTOS keel/batch.proto)
 keel_protos(otlp_api PROTOS keel/otlp.proto)
 
 # etcd's services. Headers of one file include those of others, so all are generated together.
@@ -90,7 +91,7 @@ keel_protos(api DEPS grpc_api errors_api PROTOS
 
 # This target is for tools that read the code without building it.
 add_custom_target(generated_headers
-  DEPENDS errors_api_headers peer_api_headers otlp_api_headers grpc_api_headers api_headers)
+  DEPENDS batch_api_headers errors_api_headers peer_api_headers otlp_api_headers grpc_api_headers api_headers)
 
 add_subdirectory(errors)
 add_subdirectory(releases)

@@ -5,6 +5,6 @@ find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(Boost 1.74 REQUIRED CONFIG)
 add_subdirectory(tls)
-keel_library(net DEPS base errors errors_api net_tls
+keel_library(net DEPS base errors batch_api errors_api net_tls
              LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers MUTANTS)
 add_subdirectory(services)

@@ -310,6 +310,7 @@ WriteResult Http2Session::Send(StreamId stream, Data data) {
     return WriteResult::kRefused;
   }
   queued_bytes_ += data.head.size() + data.body.size();
+  state->sends_last = data.last;
   state->queue.Push(data.head, std::move(data.body));
   Schedule(stream, state);
   if (state->queue.size_bytes() < options_.stream_queue_bytes_max) return WriteResult::kMore;
@@ -416,7 +417,7 @@ void Http2Session::WriteData(StreamId stream, size_t bytes, OutputQueue* out) {
   EarnReset(state, /*has_got_data=*/bytes > 0);
   if (state->wants_room && state->queue.size_bytes() <= options_.stream_queue_bytes_max / 2) {
     state->wants_room = false;
-    QueueWritableEvent(stream, state);
+    state->sends_last ? Enqueue(stream, &writable_) : QueueWritableEvent(stream, state);
   }
   Schedule(stream, state);
 }
@@ -445,6 +446,12 @@ void Http2Session::QueueWritableEvent(StreamId stream, Stream* state) {
 }
 
 bool Http2Session::NotifyWritable() {
+  if (!writable_.empty()) {
+    const StreamId stream = writable_.PopFront();
+    if (const Stream* state = Find(stream); state != nullptr && !state->ended)
+      events_->OnWritable(stream);
+    return true;
+  }
   if (starved_.empty() || queued_bytes_ > options_.connection_queue_bytes_max / 2) return false;
   for (Ring<StreamId> starved = std::exchange(starved_, {}); !starved.empty();) {
     const StreamId stream = starved.PopFront();

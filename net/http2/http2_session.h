@@ -88,7 +88,8 @@ class Http2Session final : private Http2Codec::Listener {
     // At most SendQueue::kHeadBytesMax bytes, which are copied.
     std::string_view head;
     Payload body;
-    // The last message of a call, which may exceed the limits of the stream and of the connection.
+    // The last message of a call, or of several merged ones. It may exceed the limits of the stream
+    // and of the connection.
     bool last = false;
   };
   [[nodiscard]] WriteResult Send(StreamId stream, Data data);
@@ -138,6 +139,7 @@ class Http2Session final : private Http2Codec::Listener {
     // connection's was; then it is in `starved_`.
     bool wants_room = false;
     bool starved = false;
+    bool sends_last = false;  // its messages may exceed the limit of the connection
     bool got_headers = false;
     // Server only.
     bool has_earned_reset = false;
@@ -215,6 +217,8 @@ class Http2Session final : private Http2Codec::Listener {
   Ring<StreamId> ending_;
   // Streams that get OnWritable when the connection has room.
   Ring<StreamId> starved_;
+  // Streams that get OnWritable however full the connection is.
+  Ring<StreamId> writable_;
   size_t queued_bytes_ = 0;
   size_t retained_bytes_ = 0;  // of all send queues
 

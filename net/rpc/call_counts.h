@@ -61,6 +61,7 @@ class CallCounts {
 
   // Counts the start of a call. `method` is null if the requested method does not exist.
   [[nodiscard]] MethodCounts* Begin(const MethodTable::Method* method, const Metadata& fields);
+  void CountMerged() { ++merged_; }
   void Receive(MethodCounts* method, size_t message_bytes) {
     ++method->received;
     received_bytes_ += message_bytes;
@@ -84,6 +85,8 @@ class CallCounts {
   [[nodiscard]] const std::map<std::string, ClientCounts, std::less<>>& kinds() const {
     return kinds_;
   }
+  // Started calls that have arrived on a stream of merged calls.
+  [[nodiscard]] uint64_t merged() const { return merged_; }
   // Sizes of messages before compression.
   [[nodiscard]] uint64_t received_bytes() const { return received_bytes_; }
   [[nodiscard]] uint64_t sent_bytes() const { return sent_bytes_; }
@@ -98,6 +101,7 @@ class CallCounts {
   FailureObserver on_failure_;
   std::unordered_map<const MethodTable::Method*, MethodCounts> methods_;
   std::map<std::string, ClientCounts, std::less<>> kinds_;
+  uint64_t merged_ = 0;
   uint64_t received_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
   std::atomic<uint64_t> succeeded_ = 0;

@@ -12,6 +12,9 @@ namespace keel::net {
 
 namespace {
 
+// Java's gRPC accepts only 8 KiB of trailers, and they have the message twice.
+constexpr size_t kEncodedMessageBytesMax = 1536;
+
 // Protobuf refuses a string that is not UTF-8, and the client would then lose all details.
 std::string ToUtf8(std::string_view text) {
   return IsUtf8(text) ? std::string(text) : ToPrintable(text, text.size());
@@ -39,14 +42,19 @@ api::ErrorDetails ToMessage(const Status& failure) {
   return message;
 }
 
-std::string EncodeDetailsTrailer(const Status& failure, std::string_view message) {
+std::string EncodeStatus(const Status& failure, bool has_details) {
   api::ErrorTrailer trailer;
   trailer.set_code(static_cast<int>(failure.code()));
-  trailer.set_message(ToUtf8(message));
+  trailer.set_message(ToUtf8(failure.message().substr(0, kEncodedMessageBytesMax)));
+  if (!has_details) return trailer.SerializeAsString();
   api::ErrorTrailer::Detail* const detail = trailer.add_details();
   detail->set_type_url(std::string("type.googleapis.com/").append(kDetailsType));
   detail->set_value(ToMessage(failure).SerializeAsString());
-  return EncodeBase64(trailer.SerializeAsString());
+  return trailer.SerializeAsString();
+}
+
+std::string EncodeDetailsTrailer(const Status& failure) {
+  return EncodeBase64(EncodeStatus(failure, /*has_details=*/true));
 }
 
 std::string ToConnectJson(const Status& failure) {

@@ -27,8 +27,10 @@ inline constexpr std::string_view kDetailsType = "keel.api.ErrorDetails";
 // ---- for servers ----
 
 [[nodiscard]] api::ErrorDetails ToMessage(const Status& failure);
-// Returns the value of kDetailsTrailer, which repeats the code and `message`.
-[[nodiscard]] std::string EncodeDetailsTrailer(const Status& failure, std::string_view message);
+// Returns the failure as a google.rpc.Status, with the beginning of its message.
+[[nodiscard]] std::string EncodeStatus(const Status& failure, bool has_details);
+// Returns the value of kDetailsTrailer, which repeats the code and the beginning of the message.
+[[nodiscard]] std::string EncodeDetailsTrailer(const Status& failure);
 // Returns the failure as an error of the Connect protocol.
 [[nodiscard]] std::string ToConnectJson(const Status& failure);
 // Refuses a request before its path is known, so the body is one that Connect's clients can read.

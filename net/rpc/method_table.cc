@@ -36,6 +36,17 @@ void MethodTable::AddStreaming(std::string path, StreamingMethod method) {
   Add(std::move(path), std::move(method));
 }
 
+void MethodTable::AddMergeable(std::string path, UnaryMethod method) {
+  if (mergeable_.empty()) {
+    AddStreaming(std::string(kBatchPath), [](ServerCall call, const CallContext&) {
+      call.Finish(Unimplemented("merged calls need gRPC; send single calls"));
+      return std::unique_ptr<CallHandler>();
+    });
+  }
+  AddUnary(path, std::move(method));
+  mergeable_.emplace_back(path, Find(path));
+}
+
 void MethodTable::Add(std::string path, Method method) {
   KEEL_CHECK(!Split(path).method.empty())
       << "invalid method path, want /package.Service/Method: " << path;
@@ -46,6 +57,13 @@ void MethodTable::Add(std::string path, Method method) {
 const MethodTable::Method* MethodTable::Find(std::string_view path) const {
   const auto found = methods_.find(path);
   return found == methods_.end() ? nullptr : &found->second;
+}
+
+const MethodTable::Method* MethodTable::FindMergeable(std::string_view path) const {
+  for (const auto& [known, method] : mergeable_) {
+    if (known == path) return method;
+  }
+  return nullptr;
 }
 
 std::vector<std::string_view> MethodTable::Paths() const {

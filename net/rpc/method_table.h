@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -15,6 +16,9 @@
 #include "net/rpc/rpc.h"
 
 namespace keel::net {
+
+// The stream that carries merged calls (api/keel/batch.proto).
+inline constexpr std::string_view kBatchPath = "/keel.api.Batch/Calls";
 
 class MethodTable {
  public:
@@ -28,7 +32,12 @@ class MethodTable {
   void AddUnary(std::string path, UnaryMethod method);
   void AddStreaming(std::string path, StreamingMethod method);
 
+  // Adds a unary method whose calls may also be merged. It must have one response and no trailers.
+  // The first such method adds kBatchPath, which only a GrpcServerSession can serve.
+  void AddMergeable(std::string path, UnaryMethod method);
+
   [[nodiscard]] const Method* Find(std::string_view path) const;
+  [[nodiscard]] const Method* FindMergeable(std::string_view path) const;
 
   // Returns the paths of all methods, sorted.
   [[nodiscard]] std::vector<std::string_view> Paths() const;
@@ -49,6 +58,7 @@ class MethodTable {
   void Add(std::string path, Method method);
 
   std::unordered_map<std::string, Method, Hash, std::equal_to<>> methods_;
+  std::vector<std::pair<std::string, const Method*>> mergeable_;
 };
 
 }  // namespace keel::net

@@ -15,8 +15,6 @@ namespace keel::net {
 namespace {
 
 constexpr size_t kStatusMessageBytesMax = 8 * 1024;
-// The details repeat the message, and Java's gRPC accepts only 8 KiB of trailers.
-constexpr size_t kRepeatedMessageBytesMax = 1536;
 // A client that keeps calling a fenced member must not need a new connection for each call.
 constexpr uint64_t kConnectionLifeUsMin = 500'000;
 constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
@@ -25,6 +23,8 @@ constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
 }  // namespace
 
 WriteResult GrpcServerSession::Write(CallId id, Payload message) {
+  if (BatchStream* batch = FindBatchOf(id.stream))
+    return batch->Write(id.stream, std::move(message));
   Call* call = Find(id.stream);
   if (call == nullptr) return WriteResult::kGone;
   Touch();
@@ -33,6 +33,8 @@ WriteResult GrpcServerSession::Write(CallId id, Payload message) {
 }
 
 void GrpcServerSession::Finish(CallId id, Ending ending) {
+  if (BatchStream* batch = FindBatchOf(id.stream))
+    return batch->Finish(id.stream, std::move(ending));
   Call* call = Find(id.stream);
   if (call == nullptr) return;
   if (ending.has_message && ending.status.ok() &&
@@ -59,7 +61,15 @@ void GrpcServerSession::ResumeReads(CallId id) {
   EndDrive();
 }
 
-bool GrpcServerSession::IsOpen(CallId id) const { return Find(id.stream) != nullptr; }
+bool GrpcServerSession::IsOpen(CallId id) const {
+  const BatchStream* const batch = FindBatchOf(id.stream);
+  return batch != nullptr ? batch->IsOpen(id.stream) : Find(id.stream) != nullptr;
+}
+
+bool GrpcServerSession::IsSending(CallId id) const {
+  const BatchStream* const batch = FindBatchOf(id.stream);
+  return batch != nullptr ? batch->IsSending(id.stream) : http2_.HasQueued(id.stream);
+}
 
 void GrpcServerSession::SetOnWritable(CallId id, std::function<void()> on_writable) {
   if (Call* call = Find(id.stream)) call->on_writable = std::move(on_writable);
@@ -122,8 +132,28 @@ WriteResult GrpcServerSession::SendMessage(StreamId stream, Call* call, Payload 
   const WriteResult result =
       http2_.Send(stream, {.head = head.view(), .body = std::move(message), .last = last});
   const bool is_taken = result == WriteResult::kMore || result == WriteResult::kFull;
-  if (is_taken && call->counts != nullptr) options_.counts->Send(call->counts, plain_bytes);
+  if (is_taken && call->counts != nullptr)
+    options_.counts->Send(call->counts, call->CountedBytes(plain_bytes));
   return result;
+}
+
+WriteResult GrpcServerSession::SendBatch(StreamId carrier, Payload message) {
+  return SendMessage(carrier, Find(carrier), std::move(message), true);
+}
+
+void GrpcServerSession::RequestFlush(StreamId carrier) {
+  unflushed_.push_back(carrier);
+  Touch();
+}
+
+void GrpcServerSession::OnMergedCallFailed(const Status& failure) {
+  CountRefusal(failure.code());
+  DrainIfFenced(failure);
+}
+
+void GrpcServerSession::DrainIfFenced(const Status& status) {
+  if (AdvisesOtherCluster(status) && now_us_ >= opened_us_ + kConnectionLifeUsMin)
+    StartDrain(now_us_);
 }
 
 void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status& status,
@@ -135,14 +165,11 @@ void GrpcServerSession::SendEnd(StreamId stream, const Call& call, const Status&
     return http2_.Reset(stream,
                         may_retry ? Http2Error::kRefusedStream : Http2Error::kInternalError);
   }
-  if (AdvisesOtherCluster(status) && now_us_ >= opened_us_ + kConnectionLifeUsMin)
-    http2_.StartDrain(now_us_);
+  DrainIfFenced(status);
   // Cut long messages: a client that limits the size of headers would otherwise lose the status.
   const std::string text = PercentEncode(status.message().substr(0, kStatusMessageBytesMax));
   const std::string details =
-      call.wants_details && !status.ok()
-          ? EncodeDetailsTrailer(status, status.message().substr(0, kRepeatedMessageBytesMax))
-          : std::string();
+      call.wants_details && !status.ok() ? EncodeDetailsTrailer(status) : std::string();
   if (call.headers_sent) {
     Metadata fields;
     fields.Add({"grpc-status", CodeNumber(status.code())});

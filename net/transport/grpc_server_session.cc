@@ -22,6 +22,8 @@ constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;
 // Estimates the memory of a stream's handler, without its copy of the headers.
 constexpr size_t kIdleHandlerBytes = 3 * 1024;
+// Estimates the memory of a running merged call in the transport.
+constexpr size_t kMergedCallBytes = 256;
 
 Status TooManyIncomplete() {
   return WithDetails(ResourceExhausted("too many requests on this connection are incomplete"),
@@ -54,8 +56,13 @@ void GrpcServerSession::Receive(std::string_view bytes, uint64_t now_us) {
 
 void GrpcServerSession::Produce(OutputQueue* out) {
   driving_ = true;
+  for (const StreamId stream : std::exchange(unflushed_, {})) {
+    if (const Call* call = Find(stream)) call->batch->Flush();
+  }
   http2_.Produce(out);
   EndDrive();
+  // A handler that has got room for its output may have caused the end of a merged call.
+  if (!unflushed_.empty()) Touch();
 }
 
 void GrpcServerSession::OnTime(uint64_t now_us) {
@@ -64,10 +71,11 @@ void GrpcServerSession::OnTime(uint64_t now_us) {
   http2_.OnTime(now_us);
   while (!deadlines_.empty()) {
     const auto [deadline_us, stream] = deadlines_.front();
-    if (deadline_us > now_us && Find(stream) != nullptr) break;
+    const bool is_open = IsOpen({id_, stream});
+    if (deadline_us > now_us && is_open) break;
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     deadlines_.pop_back();
-    Abort(stream, DeadlineExceeded("the call's deadline has passed"));
+    if (is_open) Abort(stream, DeadlineExceeded("the call's deadline has passed"));
   }
   EndDrive();
 }
@@ -82,7 +90,11 @@ uint64_t GrpcServerSession::ReadsAgainUs() const {
 }
 
 void GrpcServerSession::StartDrain(uint64_t now_us) {
+  if (std::exchange(is_draining_, true)) return;
   http2_.StartDrain(now_us);
+  for (const StreamId stream : calls_.Streams()) {
+    if (BatchStream* batch = Find(stream)->batch) batch->FlushSoon();
+  }
   Touch();
 }
 
@@ -108,8 +120,9 @@ Session::CloseReason GrpcServerSession::close_reason() const {
 Session::MemoryUsage GrpcServerSession::memory_usage() const {
   const size_t pages_bytes = pages_ == nullptr ? 0 : pages_->held_bytes();
   return {.requests_bytes = requests_bytes_ + http2_.held_bytes() + pages_bytes,
-          .answers_bytes = http2_.queued_bytes() + handlers_bytes_,
-          .overhead_bytes = headers_bytes_ + http2_.overhead_bytes()};
+          .answers_bytes = http2_.queued_bytes() + handlers_bytes_ + merged_.unsent_bytes,
+          .overhead_bytes =
+              headers_bytes_ + http2_.overhead_bytes() + merged_.running * kMergedCallBytes};
 }
 
 bool GrpcServerSession::CheckClientReads(CallId /*call*/) {
@@ -130,23 +143,23 @@ void GrpcServerSession::OnHeaders(StreamId stream, Block block, const Metadata& 
   headers_bytes_ += call->request->MemoryBytes();
   const Status admitted = block == Block::kFirstTooLarge
                               ? ResourceExhausted("the request's headers are too large")
-                              : ParseRequestHeaders(*call->request, call);
+                              : ParseRequestHeaders(stream, *call->request, call);
   if (options_.counts != nullptr) {
     call->counts = options_.counts->Begin(call->method, *call->request);
     call->began_us = received_us_;
   }
   if (!admitted.ok()) return Abort(stream, admitted);
-  if (call->deadline_us != 0) AddDeadline(stream, call->deadline_us);
   Begin(stream, call);
 }
 
-void GrpcServerSession::AddDeadline(StreamId stream, uint64_t deadline_us) {
-  if (deadlines_.size() >= 2 * calls_.size()) {
-    std::erase_if(deadlines_, [this](const auto& entry) { return Find(entry.second) == nullptr; });
+uint64_t GrpcServerSession::SetTimeout(StreamId call, uint64_t timeout_us) {
+  if (deadlines_.size() >= 2 * (calls_.size() + merged_.running)) {
+    std::erase_if(deadlines_, [this](const auto& entry) { return !IsOpen({id_, entry.second}); });
     std::make_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
   }
-  deadlines_.emplace_back(deadline_us, stream);
+  deadlines_.emplace_back(now_us_ + timeout_us, call);
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
+  return now_us_ + timeout_us;
 }
 
 bool GrpcServerSession::ServeHttp(StreamId stream, const Metadata& fields) {
@@ -174,7 +187,7 @@ bool GrpcServerSession::ServeHttp(StreamId stream, const Metadata& fields) {
   return true;
 }
 
-Status GrpcServerSession::ParseRequestHeaders(const Metadata& fields, Call* call) {
+Status GrpcServerSession::ParseRequestHeaders(StreamId stream, const Metadata& fields, Call* call) {
   const std::string_view path = fields.Find(":path").value_or(std::string_view());
   call->method = environment_.methods->Find(path);
   if (call->method == nullptr) return environment_.methods->UnimplementedStatus(path);
@@ -183,7 +196,7 @@ Status GrpcServerSession::ParseRequestHeaders(const Metadata& fields, Call* call
     if (!timeout_us) {
       return Internal("malformed grpc-timeout: " + ToPrintable(*timeout, kShownBytesMax));
     }
-    call->deadline_us = now_us_ + *timeout_us;
+    call->deadline_us = SetTimeout(stream, *timeout_us);
   }
   const std::string_view encoding = fields.Find("grpc-encoding").value_or("identity");
   if (encoding != "identity" && encoding != "gzip") {
@@ -194,18 +207,22 @@ Status GrpcServerSession::ParseRequestHeaders(const Metadata& fields, Call* call
   call->accepts_gzip =
       encoding == "gzip" &&
       AcceptsEncoding(fields.Find("grpc-accept-encoding").value_or("gzip"), "gzip");
+  const bool is_batch = path == kBatchPath;
+  // A few compressed bytes could start thousands of calls. The stream also must not take the only
+  // place of a single call.
+  if (is_batch && (encoding != "identity" || options_.http2.streams_max < 2))
+    return Unimplemented("merged calls need two streams and no compression; send single calls");
+  const size_t bytes_max = is_batch ? kBatchBytesMax : options_.message_bytes_max.bytes();
   call->reader =
-      MessageReader({.message_bytes_max = options_.message_bytes_max.bytes(),
+      MessageReader({.message_bytes_max = bytes_max,
                      .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
                                                     : MessageReader::Encoding::kIdentity});
   return {};
 }
 
 void GrpcServerSession::Begin(StreamId stream, Call* call) {
-  const auto* streaming = std::get_if<StreamingMethod>(call->method);
-  if (streaming == nullptr) return;
-  const ServerCall handle(environment_.registry, {id_, stream});
-  std::unique_ptr<CallHandler> handler = (*streaming)(handle, ContextOf(*call));
+  if (!std::holds_alternative<StreamingMethod>(*call->method)) return;
+  std::unique_ptr<CallHandler> handler = MakeHandler(stream, call);
   // The factory may already have finished the call.
   call = Find(stream);
   if (call == nullptr) return;
@@ -215,6 +232,24 @@ void GrpcServerSession::Begin(StreamId stream, Call* call) {
   call->idle_handler_bytes = kIdleHandlerBytes + call->request->MemoryBytes();
   headers_bytes_ += call->idle_handler_bytes;
   ReleaseHeaders(call);
+}
+
+std::unique_ptr<CallHandler> GrpcServerSession::MakeHandler(StreamId stream, Call* call) {
+  const CallContext context = ContextOf(*call);
+  if (context.path != kBatchPath) {
+    const ServerCall handle(environment_.registry, {id_, stream});
+    return std::get<StreamingMethod>(*call->method)(handle, context);
+  }
+  auto batch =
+      std::make_unique<BatchStream>(BatchStream::Environment{.host = this,
+                                                             .totals = &merged_,
+                                                             .methods = environment_.methods,
+                                                             .sink = environment_.registry,
+                                                             .counts = options_.counts,
+                                                             .carrier = {id_, stream}},
+                                    context);
+  call->batch = batch.get();
+  return batch;
 }
 
 void GrpcServerSession::OnData(StreamId stream, std::string_view bytes) {
@@ -280,7 +315,12 @@ void GrpcServerSession::OnEnd(StreamId stream) {
 }
 
 bool GrpcServerSession::HasRoomForAnswers() const {
-  return http2_.queued_bytes() < options_.answers_bytes_max;
+  return http2_.queued_bytes() + merged_.unsent_bytes < options_.answers_bytes_max;
+}
+
+bool GrpcServerSession::HasRoomForCall() const {
+  return waiting_.empty() && HasRoomForAnswers() &&
+         calls_.size() + merged_.running < options_.http2.streams_max;
 }
 
 void GrpcServerSession::RunWaiting() {
@@ -314,7 +354,8 @@ Result<MessageReader::Next> GrpcServerSession::ReadMessage(Call* call, std::stri
   Result<MessageReader::Next> next = call->reader.Read(message);
   inflated_bytes_ += call->reader.TakeInflatedBytes();
   const bool is_there = next.ok() && *next == MessageReader::Next::kMessage;
-  if (is_there && call->counts != nullptr) options_.counts->Receive(call->counts, message->size());
+  if (is_there && call->counts != nullptr)
+    options_.counts->Receive(call->counts, call->CountedBytes(message->size()));
   return next;
 }
 
@@ -373,6 +414,7 @@ void GrpcServerSession::OnClosed(StreamId stream, uint32_t error_code) {
 // ---- the end of a call ----
 
 void GrpcServerSession::Abort(StreamId stream, const Status& status) {
+  if (BatchStream* batch = FindBatchOf(stream)) return batch->Finish(stream, {.status = status});
   Call* call = Find(stream);
   if (call == nullptr) return;
   if (http2_.HasQueued(stream) || call->missing_bytes > 0) {
@@ -389,11 +431,7 @@ void GrpcServerSession::Abort(StreamId stream, const Status& status) {
 
 void GrpcServerSession::Forget(StreamId stream, Code code) {
   std::unique_ptr<Call> call = calls_.Remove(stream);
-  if (code == Code::kResourceExhausted) {
-    ++refusals_;
-    refusals_paid_us_ = std::min(std::max(refusals_paid_us_, now_us_) + kUsPerRefusal,
-                                 now_us_ + kRefusalBurstUs + kRefusalPauseUsMax);
-  }
+  CountRefusal(code);
   if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
   if (calls_.empty()) deadlines_ = decltype(deadlines_)();
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
@@ -403,6 +441,13 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   if (call->request) headers_bytes_ -= call->request->MemoryBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));
+}
+
+void GrpcServerSession::CountRefusal(Code code) {
+  if (code != Code::kResourceExhausted) return;
+  ++refusals_;
+  refusals_paid_us_ = std::min(std::max(refusals_paid_us_, now_us_) + kUsPerRefusal,
+                               now_us_ + kRefusalBurstUs + kRefusalPauseUsMax);
 }
 
 void GrpcServerSession::EndDrive() {

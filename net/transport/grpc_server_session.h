@@ -5,7 +5,8 @@
 // OnTransportClosed, and are destroyed at the end of one of these. Responses arrive through the
 // CallRegistry, by number.
 //
-// The session passes requests that do not speak gRPC to the pages of an HttpTable.
+// The session passes requests that do not speak gRPC to the pages of an HttpTable, and the stream
+// of merged calls to a BatchStream.
 //
 // A call exists here from its request's headers until it is finished or cancelled; its output may
 // stay in the Http2Session for longer. While a handler is paused, the session reads nothing more
@@ -33,6 +34,7 @@
 #include "net/rpc/rpc.h"
 #include "net/session.h"
 #include "net/size_limit.h"
+#include "net/transport/batch_stream.h"
 #include "net/transport/message_reader.h"
 
 namespace keel::net {
@@ -55,7 +57,10 @@ struct GrpcServerOptions {
   CallCounts* counts = nullptr;
 };
 
-class GrpcServerSession final : public Session, public CallSink, private Http2Events {
+class GrpcServerSession final : public Session,
+                                public CallSink,
+                                private Http2Events,
+                                private BatchStream::Host {
  public:
   struct Environment {
     const MethodTable* methods = nullptr;
@@ -78,7 +83,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Produce(OutputQueue* out) override;
   [[nodiscard]] bool WantsInput() const override { return ReadsAgainUs() <= now_us_; }
   [[nodiscard]] uint64_t wasteful_frames() const override {
-    return http2_.wasteful_frames() + refusals_ + inflated_bytes_ / kInflatedBytesPerWastefulFrame;
+    return http2_.wasteful_frames() + refusals_ + merged_.wasted +
+           inflated_bytes_ / kInflatedBytesPerWastefulFrame;
   }
   [[nodiscard]] size_t open_streams() const override { return http2_.streams(); }
   [[nodiscard]] bool has_had_request() const override { return has_had_request_; }
@@ -95,7 +101,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
-  [[nodiscard]] bool IsSending(CallId call) const override { return http2_.HasQueued(call.stream); }
+  [[nodiscard]] bool IsSending(CallId call) const override;
   [[nodiscard]] bool CheckClientReads(CallId call) override;
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
   [[nodiscard]] bool TakesParts(CallId call) const override;
@@ -114,10 +120,14 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   static constexpr uint64_t kInflatedBytesPerWastefulFrame = 16 * 1024;
 
   struct Call {
+    // Merged calls count their own bytes.
+    [[nodiscard]] size_t CountedBytes(size_t bytes) const { return batch == nullptr ? bytes : 0; }
+
     const MethodTable::Method* method = nullptr;
     CallCounts::MethodCounts* counts = nullptr;
     uint64_t began_us = 0;  // on the clock of `counts`
     std::unique_ptr<CallHandler> handler;
+    BatchStream* batch = nullptr;       // the handler, if the call carries merged ones
     std::function<void()> on_writable;  // only without a handler
     // The request's headers, until the method or the handler's factory has run.
     std::optional<Metadata> request;
@@ -150,12 +160,21 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void OnClosed(StreamId stream, uint32_t error_code) override;
   void OnGoAway() override {}
 
+  // ---- BatchStream::Host ----
+  [[nodiscard]] bool IsDraining() const override { return is_draining_; }
+  [[nodiscard]] bool HasRoomForCall() const override;
+  [[nodiscard]] uint64_t SetTimeout(StreamId call, uint64_t timeout_us) override;
+  void OnMergedCallFailed(const Status& failure) override;
+  void RequestFlush(StreamId carrier) override;
+  [[nodiscard]] WriteResult SendBatch(StreamId carrier, Payload message) override;
+
   // Fills `call` from the request's headers, and returns an error if they are invalid.
-  [[nodiscard]] Status ParseRequestHeaders(const Metadata& fields, Call* call);
+  [[nodiscard]] Status ParseRequestHeaders(StreamId stream, const Metadata& fields, Call* call);
   // Answers a client that does not speak gRPC: with a page if one exists, or else with a plain HTTP
   // status. Returns false if the request is gRPC.
   [[nodiscard]] bool ServeHttp(StreamId stream, const Metadata& fields);
   void Begin(StreamId stream, Call* call);
+  [[nodiscard]] std::unique_ptr<CallHandler> MakeHandler(StreamId stream, Call* call);
   void Deliver(StreamId stream);
   void RunUnary(StreamId stream, Call* call);
   [[nodiscard]] bool HasRoomForAnswers() const;
@@ -165,9 +184,14 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] Status CheckUnary(Call* call);
   void ReleaseRequest(Call* call);
   void ReleaseHeaders(Call* call);
-  void AddDeadline(StreamId stream, uint64_t deadline_us);
   [[nodiscard]] CallContext ContextOf(const Call& call) const;
   [[nodiscard]] Call* Find(StreamId stream) const { return calls_.Find(stream); }
+  // Returns null unless `call` is a merged call whose stream is still open.
+  [[nodiscard]] BatchStream* FindBatchOf(StreamId call) const {
+    const StreamId carrier = BatchStream::CarrierOf(call);
+    const Call* const found = carrier.IsNone() ? nullptr : Find(carrier);
+    return found == nullptr ? nullptr : found->batch;
+  }
   [[nodiscard]] bool IsPage(StreamId stream) const {
     return pages_ != nullptr && pages_->Has(stream);
   }
@@ -182,6 +206,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   // Removes a call that ended with `code`. Its handler is destroyed when the outermost function
   // returns.
   void Forget(StreamId stream, Code code);
+  void CountRefusal(Code code);
+  void DrainIfFenced(const Status& status);
   void Touch();
   // Returns the time at which reading may resume. This slows down a client that retries refused
   // calls without a pause.
@@ -205,6 +231,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   size_t reserved_bytes_ = 0;
   size_t headers_bytes_ = 0;
   size_t handlers_bytes_ = 0;
+  BatchStream::Totals merged_;
+  // Streams of merged calls that may have something to send.
+  std::vector<StreamId> unflushed_;
   // Complete unary requests that have not begun. Requests that were cancelled meanwhile are
   // skipped.
   Ring<StreamId> waiting_;
@@ -217,6 +246,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   uint64_t inflated_bytes_ = 0;
   uint64_t refusals_ = 0;
   uint64_t refusals_paid_us_ = 0;  // the time by which all refusals so far are within their rate
+  bool is_draining_ = false;
   bool driving_ = false;
 };
 

@@ -114,6 +114,7 @@ nav:
       - Rows in PostgreSQL: docs/design/feed.md
       - Transactions: docs/design/transactions.md
       - Errors: docs/design/errors.md
+      - Merged calls: docs/design/merged_calls.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Releases and services: docs/design/config_and_services.md

@@ -116,6 +116,11 @@ void AddCalls(const net::CallCounts& counts, const net::MethodTable& methods, Pa
   };
   add({"grpc_server_started_total", "Started calls.", Page::Kind::kCounter},
       &net::CallCounts::MethodCounts::started);
+  page->Add(
+      {"keel_merged_calls_total",
+       "Started calls that have arrived merged with others. They count under their methods too.",
+       Page::Kind::kCounter},
+      static_cast<double>(counts.merged()));
   AddHandled(all, page);
   add({"grpc_server_msg_received_total", "Messages received from clients.", Page::Kind::kCounter},
       &net::CallCounts::MethodCounts::received);

@@ -386,14 +386,15 @@ void Compact(const PartsPtr& parts, const pb::CompactionRequest& message, const 
 }  // namespace
 
 void AddKv(const PartsPtr& parts, net::MethodTable* methods) {
-  methods->AddUnary("/etcdserverpb.KV/Range",
-                    Unary<pb::RangeRequest>(parts, {.learners = Learners::kServed}, Range));
-  methods->AddUnary("/etcdserverpb.KV/Put", Unary<pb::PutRequest>(parts, {}, Put));
-  methods->AddUnary("/etcdserverpb.KV/DeleteRange",
-                    Unary<pb::DeleteRangeRequest>(parts, {}, DeleteRange));
-  methods->AddUnary("/etcdserverpb.KV/Txn",
-                    Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kEtcd>));
-  methods->AddUnary("/keel.api.KV/Txn", Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kKeel>));
+  methods->AddMergeable("/etcdserverpb.KV/Range",
+                        Unary<pb::RangeRequest>(parts, {.learners = Learners::kServed}, Range));
+  methods->AddMergeable("/etcdserverpb.KV/Put", Unary<pb::PutRequest>(parts, {}, Put));
+  methods->AddMergeable("/etcdserverpb.KV/DeleteRange",
+                        Unary<pb::DeleteRangeRequest>(parts, {}, DeleteRange));
+  methods->AddMergeable("/etcdserverpb.KV/Txn",
+                        Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kEtcd>));
+  methods->AddMergeable("/keel.api.KV/Txn",
+                        Unary<api::TxnRequest>(parts, {}, Txn<TxnService::kKeel>));
   methods->AddUnary("/etcdserverpb.KV/Compact",
                     Unary<pb::CompactionRequest>(parts, {.access = Access::kRoot}, Compact));
   methods->AddUnary("/etcdserverpb.KV/RangeStream",

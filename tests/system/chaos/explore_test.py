@@ -146,6 +146,16 @@ def test_a_ttl_that_was_cut_short_is_no_finding(explore):
     assert "has failed at first, but not with real waiting" in report
 
 
+def test_the_proxy_refuses_merged_calls_so_that_it_sees_each_one(explore):
+    program = explore.python("""
+        import grpc
+        with grpc.insecure_channel(os.environ["KEELCTL_ENDPOINTS"].removeprefix("http://")) as channel:
+            stream = channel.stream_stream("/keel.api.Batch/Calls")(iter([b""]))
+            assert stream.code() == grpc.StatusCode.UNIMPLEMENTED
+        client.put("k", "v")""")
+    explore(0, program, "--faults=refused", check="true")
+
+
 def test_a_client_of_etcd_meets_its_own_deadline(explore):
     report = explore(0, "etcdctl --command-timeout=4s put k v", "--replay=lost-reply:put:1", check="true")
     assert "Error: context deadline exceeded" in report

@@ -30,6 +30,8 @@ NUMBER_BITS = {Field.CPPTYPE_INT32: -32, Field.CPPTYPE_INT64: -64, Field.CPPTYPE
 STANDBY = "/keel.api.Standby/"
 KEEL_TXN = "/keel.api.KV/Txn"
 TABLES = "/keel.api.Tables/"
+BATCH = "/keel.api.Batch/Calls"
+MERGEABLE = (KEEL_TXN, *(f"/etcdserverpb.KV/{name}" for name in ("Range", "Put", "DeleteRange", "Txn")))
 ROWS = ('{"a": 1}', '{"a": 2, "b": "x"}', '{"a": "x", "u": 1}', '{"b": true, "u": 2}', '{"u": null, "o": {"a": 1}}', '{"o": {"b": [1]}}')
 PENDING_ID = "\0" + "0"
 # The messages of tables mostly get these values, by the name of the field, so that many are valid.
@@ -145,8 +147,27 @@ class Fuzzer:
             self.fill(request.success.add(), 1)
         return request
 
+    def add_calls(self, batch):
+        """Most of these calls reach their methods."""
+        for path in self.random.choices(MERGEABLE, k=self.random.randrange(1, 8)):
+            lines = "".join(f"{name}:{value}\n" for name, value in self.make_metadata(self.random.random() < 0.5))
+            batch.calls.add(path=path, request=self.make_request(path).SerializeToString(), metadata=lines,
+                            timeout_us=self.random.choice((0, 0, 1, 1000, 2**64 - 1)))
+        batch.cancelled.extend(self.random.sample(range(20), self.random.choice((0, 0, 3))))
+        return batch
+
+    def make_metadata(self, is_in_session):
+        metadata = list(self.root) if self.random.random() < 0.8 else []
+        if is_in_session:
+            self.sequence += self.random.random() < 0.9
+            metadata += [("keel-session", str(self.session)), ("keel-sequence", str(self.sequence)),
+                         ("keel-nonce", str(self.random.randrange(2))), ("keel-acknowledged", str(max(self.sequence - 100, 0)))]
+        return metadata
+
     def make_request(self, path):
         request = self.factory.GetPrototype(self.methods[path].input_type)()
+        if path == BATCH and self.random.random() < 0.8:
+            return self.add_calls(request)
         if path != KEEL_TXN or self.random.random() < 0.25:
             self.fill(request)
             if path == TABLES + "Create" and request.name == "rows":
@@ -174,19 +195,15 @@ class Fuzzer:
         method = self.methods[path]
         count = self.random.randrange(4) if method.client_streaming else 1
         requests = [self.make_request(path).SerializeToString() for _ in range(count)]
-        metadata = list(self.root) if self.random.random() < 0.8 else []
         repeats = self.random.choice((1, 2))
-        if repeats == 2:
-            self.sequence += self.random.random() < 0.9
-            metadata += [("keel-session", str(self.session)), ("keel-sequence", str(self.sequence)),
-                         ("keel-nonce", str(self.random.randrange(2))), ("keel-acknowledged", str(max(self.sequence - 100, 0)))]
+        metadata = [] if path == BATCH else self.make_metadata(repeats == 2)
         compression = self.random.choice((None, None, grpc.Compression.Gzip))
         return [self.random.choice(self.channels).stream_stream(path)(
             iter(requests), CALL_TIMEOUT_S, metadata=metadata, compression=compression) for _ in range(repeats)]
 
     def call_randomly(self, paths, times):
         """Calls each method so often, and those of keys more often."""
-        paths = [path for path in paths for _ in range(times * (20 if path == KEEL_TXN else 8 if ".KV/" in path else 1))]
+        paths = [path for path in paths for _ in range(times * (20 if path == KEEL_TXN else 8 if ".KV/" in path or path == BATCH else 1))]
         self.random.shuffle(paths)
         for first in range(0, len(paths), 20):
             for path, call in [(path, call) for path in paths[first:first + 20] for call in self.start(path)]:
@@ -282,6 +299,8 @@ def fuzz(cluster, rounds):
                 if not fuzzer.successes[path]:
                     fuzzer.call_randomly([path], 1)
             assert fuzzer.successes[path] > 0, f"a random {path} has succeeded"
+        wait_for("a merged call has reached its method", lambda: fuzzer.call_randomly([BATCH], 1)
+                 or any(member.metric("keel_merged_calls_total") for member in cluster.members), TIMEOUT_S)
         for member in cluster.members:
             member.kill()
         cluster.start()

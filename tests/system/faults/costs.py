@@ -83,6 +83,11 @@ def long_field(number, data):
     return bytes([(number << 3 | 2) & 127 | 128, number >> 4]) + field(1, data)[1:]
 
 
+def merged(path, request):
+    """Returns a full BatchRequest."""
+    return field(1, field(1, path.encode()) + field(2, request)) * 256
+
+
 def on_table(kind, name, rest=b""):
     number = {"insert": 1001, "update": 1002, "query": 1003, "enqueue": 1004, "claim": 1005}[kind]
     return rpc.RequestOp.FromString(long_field(number, table(name) + rest))
@@ -202,6 +207,8 @@ TABLE = {
     "/etcdserverpb.Auth/Authenticate": [Attack("a long password", field(1, b"other") + field(2, LONG), 1, result="INVALID_ARGUMENT")],
     KV + "Range": [Attack("a large value", GET_LARGE, 1_000), Attack("large values", rpc.RangeRequest(**LARGE), 1_000),
                    Attack("sorted by value", BY_VALUE, 3), Attack("deleted keys", rpc.RangeRequest(**GONE), 5)],
+    "/keel.api.Batch/Calls": [Attack("gets of a large value", merged(KV + "Range", GET_LARGE.SerializeToString()), 4),
+                              Attack("calls that are returned", merged("", b""), 10, messages=60)],
     KV + "RangeStream": [Attack("large values", rpc.RangeRequest(**LARGE), 1_000)],
     KV + "Put": [Attack("a lease with many keys", rpc.PutRequest(key=b"data/written", lease=LEASE), 1_000),
                  Attack("copies a large value", rpc.PutRequest(key=b"data/large/1", ignore_value=True, prev_kv=True), 10)],

@@ -14,7 +14,7 @@ namespace {
 
 Status SendAndReceive(const Status& failure) {
   return DecodeDetailsTrailer({failure.code(), std::string(failure.message())},
-                              EncodeDetailsTrailer(failure, failure.message()));
+                              EncodeDetailsTrailer(failure));
 }
 
 template <class Enum>

@@ -104,6 +104,7 @@ std::map<std::string, MethodRow> AllMethods() {
   for (const char* path :
        {"/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Auth/AuthStatus",
         "/etcdserverpb.Watch/Watch",  // see WatchesNeedPermission
+        "/keel.api.Batch/Calls",      // each call in it needs its own login
         "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/List",
         "/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"}) {

@@ -20,6 +20,8 @@ type method struct {
 	writes bool
 	// A long request is not hedged, and its time says nothing about other requests.
 	isLong bool
+	// The request may travel together with others, unless it is long or large.
+	isMergeable bool
 	// The caller's context does not end a claim that may have been executed, because its task would
 	// lose an attempt without having run.
 	isClaim bool
@@ -36,11 +38,12 @@ func (m method) waitAfter(sentAt time.Time) time.Duration {
 }
 
 var (
-	methodGet    = method{path: "/etcdserverpb.KV/Range"}
+	methodGet    = method{path: "/etcdserverpb.KV/Range", isMergeable: true}
 	methodList   = method{path: "/etcdserverpb.KV/Range", isLong: true}
-	methodPut    = method{path: "/etcdserverpb.KV/Put", writes: true}
-	methodDelete = method{path: "/etcdserverpb.KV/DeleteRange", writes: true}
-	methodTxn    = method{path: "/keel.api.KV/Txn", writes: true}
+	methodPut    = method{path: "/etcdserverpb.KV/Put", writes: true, isMergeable: true}
+	methodDelete = method{path: "/etcdserverpb.KV/DeleteRange", writes: true, isMergeable: true}
+	methodTxn    = method{path: "/keel.api.KV/Txn", writes: true, isMergeable: true}
+	methodBatch  = method{path: "/keel.api.Batch/Calls"}
 	methodWatch  = method{path: "/etcdserverpb.Watch/Watch"}
 	methodGrant  = method{path: "/etcdserverpb.Lease/LeaseGrant", writes: true}
 	methodRevoke = method{path: "/etcdserverpb.Lease/LeaseRevoke", writes: true}
@@ -84,28 +87,21 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m != methodAuthStatus && m != methodStatus && m != methodMembers {
 		expected = c.pool.expectCluster(to)
 	}
-	outgoing := metadata.AppendToOutgoingContext(ctx, expected.appendTo(pairs)...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
 		request = fields(slices.Clip(request)).withInt(fieldAwaitTaskRequestWaitMs, roundUp(wait, time.Millisecond))
 	}
-	// gRPC names the peer only if the request has got a stream on a connection.
-	var server peer.Peer
 	var queuedBytes int64
 	if size := int64(len(request)); size >= uploadBytesMin {
 		queuedBytes = to.uploadBytes.Add(size)
 		defer to.uploadBytes.Add(-size)
 	}
-	conn := to.conn
-	if m == methodProbe {
-		conn = to.probeConn
-	}
 	sentAt := time.Now()
-	err := conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
+	d := c.deliver(ctx, to, m, request, expected.appendTo(pairs))
 	now := time.Now()
-	if err == nil && !expected.allows(clusterOf(a.reply)) {
-		err = errForeignAnswer
+	if d.err == nil && !expected.allows(clusterOf(d.reply)) {
+		d.err = errForeignAnswer
 	}
-	a.outcome, a.took = outcomeOf(err, server.Addr != nil), now.Sub(sentAt)
+	a.outcome, a.reply, a.took = outcomeOf(d.err, d.wasSent), d.reply, now.Sub(sentAt)
 	if a.err == nil {
 		c.hedging.onReply(m, sentAt, now)
 		if queuedBytes > 0 {
@@ -117,6 +113,30 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 		c.pool.onEnd(a)
 	}
 	return a
+}
+
+// deliver sends a request with this metadata, merged with others if it can.
+func (c *Client) deliver(ctx context.Context, to *member, m method, request []byte, pairs []string) delivery {
+	if m.isMergeable && !m.isLong && !c.config.SingleCalls {
+		stream := to.merger.enter(c.tasks, to.conn)
+		defer to.merger.leave()
+		if stream != nil {
+			if call := encodeMerged(ctx, m.path, request, pairs); call != nil {
+				if d, isDelivered := stream.call(ctx, call); isDelivered {
+					return d
+				}
+			}
+		}
+	}
+	conn := to.conn
+	if m == methodProbe {
+		conn = to.probeConn
+	}
+	var reply []byte
+	// gRPC names the peer only if the request has got a stream on a connection.
+	var server peer.Peer
+	err := conn.Invoke(metadata.AppendToOutgoingContext(ctx, pairs...), m.path, request, &reply, grpc.Peer(&server))
+	return delivery{reply: reply, err: err, wasSent: server.Addr != nil}
 }
 
 // ask sends one of the client's own requests to a member, once.

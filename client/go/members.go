@@ -26,6 +26,7 @@ type member struct {
 	watchConn *grpc.ClientConn
 	// On the other connections, a probe would wait behind large messages.
 	probeConn *grpc.ClientConn
+	merger    merger
 	isSeed    bool // The application has named this address.
 	// uploadBytes is the size of the uploads in flight.
 	uploadBytes atomic.Int64

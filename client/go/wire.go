@@ -73,6 +73,11 @@ func (f fields) withBytes(number protowire.Number, value []byte) fields {
 	return protowire.AppendBytes(protowire.AppendTag(f, number, protowire.BytesType), value)
 }
 
+// withLength begins a field whose content the caller appends.
+func (f fields) withLength(number protowire.Number, length int) fields {
+	return protowire.AppendVarint(protowire.AppendTag(f, number, protowire.BytesType), uint64(length))
+}
+
 func (f fields) withFixed(number protowire.Number, value uint64) fields {
 	return protowire.AppendFixed64(protowire.AppendTag(f, number, protowire.Fixed64Type), value)
 }

@@ -7,6 +7,10 @@ const (
 	actionFail                              = 2
 	actionFinish                            = 0
 	actionRelease                           = 4
+	contentError                            = 1
+	contentPiece                            = 3
+	contentResponse                         = 0
+	contentReturned                         = 2
 	effectDone                              = 3
 	effectMaybe                             = 0
 	effectNone                              = 2
@@ -19,6 +23,16 @@ const (
 	fieldAwaitTaskRequestQueue              = 1
 	fieldAwaitTaskRequestWaitMs             = 2
 	fieldAwaitTaskResponseIsDue             = 2
+	fieldBatchRequestCallMetadata           = 3
+	fieldBatchRequestCallPath               = 1
+	fieldBatchRequestCallRequest            = 2
+	fieldBatchRequestCallTimeoutUs          = 4
+	fieldBatchRequestCalls                  = 1
+	fieldBatchRequestCancelled              = 2
+	fieldBatchResponseReplies               = 1
+	fieldBatchResponseReplyCall             = 1
+	fieldBatchResponseReplyContent          = 2
+	fieldBatchResponseReplyData             = 3
 	fieldClaimRequestDurationMs             = 2
 	fieldClaimRequestQueue                  = 1
 	fieldClaimResponseTask                  = 2

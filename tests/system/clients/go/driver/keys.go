@@ -21,6 +21,7 @@ func handleWithKeel(r *request) (object, error) {
 		client, err := keel.New(keel.Config{
 			Endpoints: r.Endpoints, CAFile: r.CA, CertFile: r.Cert, KeyFile: r.key(),
 			User: r.User, Password: r.Password, Timeout: milliseconds(r.TimeoutMs), EtcdLocks: r.EtcdLocks,
+			SingleCalls: r.SingleCalls,
 		})
 		if err == nil {
 			named.Store(r.Name, client)

@@ -21,6 +21,7 @@ type request struct {
 	CA, Cert, User, Password string
 	TimeoutMs                int64 `json:"timeout_ms"`
 	EtcdLocks                bool  `json:"etcd_locks"`
+	SingleCalls              bool  `json:"single_calls"`
 
 	Key, After text
 	Prefix     *text

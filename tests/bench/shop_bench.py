@@ -134,11 +134,11 @@ def start_keel(stack, name, options, aged=0):
     return Side(name, options.client, ",".join(member.client_url for member in cluster.members), aged)
 
 
-def build_client():
+def build_client(name="shop", package="."):
     show_progress("building the loads")
     require("go")
-    program = TOOLS / "shop-load"
-    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=pathlib.Path(__file__).with_name("shop"), check=True,
+    program = TOOLS / f"{name}-load"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, package], cwd=pathlib.Path(__file__).with_name("shop"), check=True,
                    env=dict(os.environ, GOWORK="off"))
     return program
 

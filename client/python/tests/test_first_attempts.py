@@ -135,6 +135,7 @@ def test_a_reply_may_arrive_in_pieces(member, client, piece_bytes):
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_an_interrupt_at_any_step_of_a_call_leaves_no_reply_for_the_next_one(client):
     def trace(frame, event, argument):
         nonlocal events_left

@@ -18,7 +18,7 @@ set(out ${CMAKE_CURRENT_BINARY_DIR})
 
 set(protos authpb/auth mvccpb/kv v3electionpb/v3election v3lockpb/v3lock
   etcdserverpb/auth etcdserverpb/cluster etcdserverpb/header etcdserverpb/kv etcdserverpb/lease
-  etcdserverpb/maintenance etcdserverpb/watch keel/errors keel/history keel/kv keel/session keel/tables)
+  etcdserverpb/maintenance etcdserverpb/watch keel/batch keel/errors keel/history keel/kv keel/session keel/tables)
 list(TRANSFORM protos REPLACE ".+" "${out}/lite/api/\\0.pb.cc" OUTPUT_VARIABLE messages)
 list(TRANSFORM protos REPLACE ".+" "${root}api/\\0.proto")
 # That file only names the paths of the JSON gateway, and would need descriptors.
@@ -30,9 +30,9 @@ add_library(keel STATIC ${messages})
 add_library(Keel::keel ALIAS keel)
 set_source_files_properties(${messages} PROPERTIES UNITY_GROUP messages)
 foreach(folder base api/errors api/releases net net/http2 net/io net/rpc net/tls net/transport
-               client/cpp client/cpp/core client/cpp/host client/cpp/live)
+               client/cpp client/cpp/core client/cpp/host client/cpp/live client/cpp/merging)
   file(GLOB files CONFIGURE_DEPENDS ${root}${folder}/*.cc)
-  list(FILTER files EXCLUDE REGEX "/(common_templates|http1_session|http_client|[a-z_]*server[a-z_]*)[.]cc$")
+  list(FILTER files EXCLUDE REGEX "/(batch_stream|common_templates|http1_session|http_client|[a-z_]*server[a-z_]*)[.]cc$")
   string(MAKE_C_IDENTIFIER ${folder} group)
   set_source_files_properties(${files} PROPERTIES UNITY_GROUP ${group})
   target_sources(keel PRIVATE ${files})

@@ -1,5 +1,5 @@
 # libkeel, the C++ SDK. It depends only on base, api and net. Its public headers are
-# in include/keel, and include nothing from core/, host/ or live/.
+# in include/keel, and include nothing from the other folders.
 #
 # This folder also builds alone, or within another project. Then it has only the library of package/.
 if(NOT COMMAND keel_library)
@@ -17,7 +17,7 @@ add_subdirectory(package)
 set_target_properties(keel PROPERTIES EXCLUDE_FROM_ALL TRUE)
 
 # The programs of this tree link the same code as keel_client, and share its Asio and its messages.
-file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc host/*.cc)
+file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc host/*.cc merging/*.cc)
 file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)
 keel_library(keel_client DEPS base net api releases SOURCES ${sources} ${live_sources})
 # Only these files need the JSON library, which takes long to compile.

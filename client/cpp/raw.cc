@@ -10,6 +10,7 @@ Status internal::UnreadableResponse(Retry retry) {
 }
 
 void WrapChannels(Options* options, ChannelWrapper wrap) {
+  options->single_calls = true;
   options->test_hooks = std::make_shared<internal::TestHooks>(internal::TestHooks{std::move(wrap)});
 }
 

@@ -18,7 +18,7 @@ LARGE_CLASSES = {
     # These three only hold settings, which do not change after the start.
     ("server/config/config.h", "Config"): 80,
     ("server/node/options.h", "NodeOptions"): 36,
-    ("client/cpp/include/keel/options.h", "Options"): 33,
+    ("client/cpp/include/keel/options.h", "Options"): 34,
 }
 
 PYTHON_LIBRARY = "client/python/keel/"

@@ -16,6 +16,7 @@ namespace keel {
 struct Dispatcher::Attempt {
   uint32_t number = 0;
   EndpointPool::Endpoint* endpoint = nullptr;
+  net::Channel* channel = nullptr;
   net::ClientCallId id;
   uint64_t sent_us = 0;
   // The member's upload_bytes just after this request was sent.
@@ -44,6 +45,8 @@ struct Dispatcher::Call {
   [[nodiscard]] bool MayMove() const {
     return MayRunTwice() || (spec.retry == Retry::kIdempotent && spec.length != Length::kUnlimited);
   }
+  // A write without a session travels alone, because a broken stream would leave it in doubt.
+  [[nodiscard]] bool MayMerge() const { return spec.length == Length::kShort && MayRunTwice(); }
   [[nodiscard]] uint64_t UploadBytes() const {
     return request_bytes < Hedging::kUploadBytesMin ? 0 : request_bytes;
   }

@@ -125,14 +125,17 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
     const uint64_t whole_us = limit_us + call->spec.wait_us;
     if (options.timeout_us == 0 || options.timeout_us > whole_us) options.timeout_us = whole_us;
   }
-  net::Channel* const channel = pool_.ChannelOf(endpoint);
+  net::Channel* const channel = call->MayMerge() && !options_.single_calls
+                                    ? pool_.MergingChannelOf(endpoint)
+                                    : pool_.ChannelOf(endpoint);
   endpoint->upload_bytes += call->UploadBytes();
   Attempt attempt{.number = call->attempts,
                   .endpoint = endpoint,
+                  .channel = channel,
                   .sent_us = now_us,
                   .queued_bytes = endpoint->upload_bytes,
                   .is_last_resort = pool_.IsLastResort(*endpoint)};
-  attempt.id = member_discovery_.StartCall(call->spec.route, endpoint, std::move(options),
+  attempt.id = member_discovery_.StartCall(call->spec.route, endpoint, channel, std::move(options),
                                            std::make_unique<AttemptObserver>(this, *call, attempt));
   call->running.push_back(attempt);
   // A channel always accepts the first message. If the call has already ended, OnDone() reports
@@ -433,7 +436,7 @@ void Dispatcher::Finish(Call* call, Result<std::string> result) {
   auto node = calls_.extract(call->number);
   for (const Attempt& attempt : call->running) {
     attempt.endpoint->upload_bytes -= call->UploadBytes();
-    attempt.endpoint->channel->Cancel(attempt.id);
+    attempt.channel->Cancel(attempt.id);
   }
   if (!call->spec.by_client) {
     operations_ -= 1;

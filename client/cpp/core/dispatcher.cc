@@ -347,8 +347,8 @@ Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
   for (const auto& [name, value] : metadata) call.metadata.Add({name, value});
   stream.channel = pool_.ChannelOf(stream.endpoint);
   stream.is_last_resort = pool_.IsLastResort(*stream.endpoint);
-  stream.call =
-      member_discovery_.StartCall(route, stream.endpoint, std::move(call), std::move(observer));
+  stream.call = member_discovery_.StartCall(route, stream.endpoint, stream.channel, std::move(call),
+                                            std::move(observer));
   return stream;
 }
 

@@ -54,9 +54,8 @@ void MemberDiscovery::PickFirst() {
 }
 
 net::ClientCallId MemberDiscovery::StartCall(const Route& route, EndpointPool::Endpoint* to,
-                                             net::CallOptions options,
+                                             net::Channel* channel, net::CallOptions options,
                                              std::unique_ptr<net::CallObserver> observer) const {
-  net::Channel* const channel = environment_.pool->ChannelOf(to);
   // No write in a session is among what a fenced cluster still serves.
   const bool accepts_fenced =
       route.kind == Route::Kind::kEndpoint ||

@@ -52,7 +52,7 @@ class MemberDiscovery {
   // Starts a call that no other cluster may answer, unless the program has named the address: a
   // restored cluster may take that over.
   [[nodiscard]] net::ClientCallId StartCall(const Route& route, EndpointPool::Endpoint* to,
-                                            net::CallOptions options,
+                                            net::Channel* channel, net::CallOptions options,
                                             std::unique_ptr<net::CallObserver> observer) const;
 
  private:

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "api/errors/errors.h"
+#include "client/cpp/merging/merging_channel.h"
 #include "net/io/url.h"
 
 namespace keel {
@@ -200,6 +201,17 @@ net::Channel* EndpointPool::ChannelOf(Endpoint* endpoint) {
   return endpoint->channel.get();
 }
 
+net::Channel* EndpointPool::MergingChannelOf(Endpoint* endpoint) {
+  if (endpoint->merging_channel == nullptr) {
+    endpoint->merging_channel = std::make_unique<MergingChannel>(
+        MergingChannel::Environment{.channel = ChannelOf(endpoint),
+                                    .executor = environment_.executor,
+                                    .clock = environment_.clock,
+                                    .reply_bytes_max = environment_.options->message_bytes_max});
+  }
+  return endpoint->merging_channel.get();
+}
+
 net::Channel* EndpointPool::ProbeChannelOf(Endpoint* endpoint) {
   if (endpoint->probe_channel == nullptr) {
     endpoint->probe_channel = environment_.make_channel(endpoint->name);
@@ -257,6 +269,7 @@ std::string EndpointPool::Names() const {
 
 void EndpointPool::CloseChannels() {
   for (const auto& endpoint : endpoints_) {
+    endpoint->merging_channel.reset();
     endpoint->channel.reset();
     endpoint->probe_channel.reset();
   }

@@ -1,7 +1,7 @@
 // The members that a client knows, their state, and the choice of the member for the next call.
 //
 // An endpoint is never removed. If the cluster no longer lists it, it gets no new calls, but its
-// running calls can finish. Each endpoint has two channels, each created at its first use. An
+// running calls can finish. Each endpoint has two connections, each created at its first use. An
 // endpoint that cannot be reached gets no calls for some time, which grows with each failure,
 // unless there is no other. The same holds while it is silent (core/silence_detector.h) or fenced.
 // The pool belongs to the client's executor.
@@ -49,7 +49,9 @@ class EndpointPool {
   struct Endpoint {
     std::string name;  // "host:port"; with a scheme if that is not the default
     std::unique_ptr<net::Channel> channel;
-    // On the other channel, a probe would wait behind large messages.
+    // It sends its calls through `channel`, and so must be destroyed first.
+    std::unique_ptr<net::Channel> merging_channel;
+    // On `channel`, a probe would wait behind large messages.
     std::unique_ptr<net::Channel> probe_channel;
     NodeId member;
     bool learner = false;
@@ -110,6 +112,8 @@ class EndpointPool {
   // null if no other suitable member is up.
   [[nodiscard]] Endpoint* PickAnother(const Route& route, const std::vector<Endpoint*>& taken);
   [[nodiscard]] net::Channel* ChannelOf(Endpoint* endpoint);
+  // Returns a channel for unary calls that may travel together.
+  [[nodiscard]] net::Channel* MergingChannelOf(Endpoint* endpoint);
   [[nodiscard]] net::Channel* ProbeChannelOf(Endpoint* endpoint);
 
   void OnAnswered(Endpoint* endpoint, uint64_t latency_us);

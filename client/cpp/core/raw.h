@@ -48,7 +48,7 @@ struct RawOptions {
 };
 
 // Wraps or replaces the channel that carries the calls to `endpoint`. The returned channel runs on
-// `executor`, which belongs to the client.
+// `executor`, which belongs to the client. So that it sees each call, this sets `single_calls`.
 using ChannelWrapper = std::function<std::unique_ptr<net::Channel>(
     const std::string& endpoint, Executor* executor, std::unique_ptr<net::Channel> tcp)>;
 void WrapChannels(Options* options, ChannelWrapper wrap);

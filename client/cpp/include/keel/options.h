@@ -110,6 +110,9 @@ struct Options {
   // Keeps locks and elections at NAME/LEASE instead of under __keel/locks/, to share them with
   // etcd's clients. No other key may then begin with NAME/.
   bool etcd_locks = false;
+  // Sends each call as a gRPC call of its own, for a proxy that must see them one by one. Otherwise
+  // concurrent calls travel together, which needs much less CPU time.
+  bool single_calls = false;
 
   // ---- bounds ----
   // Most writes of one session that are in flight; further writes wait. The server keeps 1,024

@@ -38,6 +38,7 @@ Options OptionsOf(const Json& request) {
                   .password = request.value("password", "")};
   options.timeout = Milliseconds(request.value("timeout_ms", options.timeout.count()));
   options.etcd_locks = request.value("etcd_locks", false);
+  options.single_calls = request.value("single_calls", false);
   if (request.contains("ca") || request.contains("cert")) {
     options.tls = TlsOptions{.certificate_file = request.value("cert", ""),
                              .key_file = request.value("key", ""),

@@ -202,22 +202,27 @@ void LeaseManager::CheckExpiry(uint64_t due_ms) {
       postponed_until_ms_ = std::max(postponed_until_ms_, now_ms + options_.tick_ms);
       return FinishRevoke();
     }
-    Revoke(clock_->TakeExpired(due_ms, [this](kv::LeaseId id) {
-      return open_renewals_.contains(id) && !KEEL_MUTANT(kRenewalWaitsForApply72);
-    }));
+    RevokeExpired(due_ms);
   });
 }
 
-void LeaseManager::Revoke(kv::LeaseRevokeOp revoke) {
+// One command revokes a limited number of leases, so the next one follows at once. It keeps the
+// same `due_ms`, because a lease that has expired later needs the checks above.
+void LeaseManager::RevokeExpired(uint64_t due_ms) {
+  const kv::LeaseRevokeOp revoke = clock_->TakeExpired(due_ms, [this](kv::LeaseId id) {
+    return open_renewals_.contains(id) && !KEEL_MUTANT(kRenewalWaitsForApply72);
+  });
   if (revoke.ids.empty()) return FinishRevoke();
+  expiring_ = true;
   options_.counts().leases_expired.Add(revoke.ids.size());
-  Propose(revoke, [this, revoke](bool is_revoked) {
+  Propose(revoke, [this, revoke, due_ms](bool is_revoked) {
     // In a later term all leases start anew.
     if (revoke.leader_term != term_) return;
     if (!is_revoked && clock_ != nullptr) {
       clock_->RevokeDropped(revoke, options_.clock->MonotonicMs());
     }
     FinishRevoke();
+    if (is_revoked && HasClockOf(revoke.leader_term)) RevokeExpired(due_ms);
   });
 }
 

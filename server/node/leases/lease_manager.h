@@ -91,7 +91,7 @@ class LeaseManager {
   void ApplyChange(const LeaseUpdate::Change& change);
   void TickLater();
   void CheckExpiry(uint64_t due_ms);
-  void Revoke(kv::LeaseRevokeOp revoke);
+  void RevokeExpired(uint64_t due_ms);
   void FinishRevoke();
   void Sweep();
   void ClearStaleCheckpoint(kv::LeaseId id);

@@ -17,6 +17,7 @@ namespace {
 using kv::LeaseId;
 constexpr uint64_t kSecondUs = 1'000'000;
 constexpr uint64_t kCheckpointS = kv::LeaseClock::Options().checkpoint_every_ms / 1000;
+constexpr uint64_t kStepLeases = kv::LeaseClock::Options().step_leases_max;
 
 // A leader whose proposals wait until the test commits or drops them.
 class LeaseManagerTest : public testing::Test {
@@ -262,6 +263,33 @@ TEST_F(LeaseManagerTest, ManyLeasesAreCheckpointedByOneSmallCommandAtATime) {
   RunAndCommit(110);
   EXPECT_TRUE(leases().empty());
   EXPECT_LT(largest_command_bytes_, 20'000u);
+}
+
+TEST_F(LeaseManagerTest, ManyExpiredLeasesAreRevokedWithoutWaitingForFurtherTicks) {
+  for (uint64_t id = 1; id <= 3 * kStepLeases; ++id) Grant(id, 2);
+  Elect();
+  world_.RunFor(3 * kSecondUs);
+  for (int step = 0; step < 3; ++step) {
+    ASSERT_EQ(proposals_.size(), 1u) << "step " << step;
+    Finish(Applied{});
+  }
+  EXPECT_TRUE(leases().empty());
+  EXPECT_TRUE(proposals_.empty());
+}
+
+TEST_F(LeaseManagerTest, ALongRevocationSparesLeasesThatAreRenewedOrExpireMeanwhile) {
+  constexpr uint64_t kRenewed = 2 * kStepLeases;
+  constexpr uint64_t kLonger = kRenewed + 1;
+  for (uint64_t id = 1; id <= kRenewed; ++id) Grant(id, 2);
+  Grant(kLonger, 10);
+  Elect();
+  world_.RunFor(3 * kSecondUs);
+  Renew(kRenewed);
+  role_.SetStalled(true);
+  world_.RunFor(120 * kSecondUs);
+  while (!proposals_.empty()) Finish(Applied{});
+  role_.SetStalled(false);
+  EXPECT_EQ(leases().size(), 2u) << "their holders get time to return after the pause";
 }
 
 TEST_F(LeaseManagerTest, NoLeaseEndsEarlyDespiteSlowCommitsDropsAndElections) {

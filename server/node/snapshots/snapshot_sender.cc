@@ -60,7 +60,8 @@ void SnapshotSender::Pump(NodeId peer) {
   if (stream.ended || awaits_acks) return;
   stream.reading = true;
   const uint64_t now_us = options_.clock->MonotonicUs();
-  const uint64_t wait_us = stream.not_before_us > now_us ? stream.not_before_us - now_us : 0;
+  stream.not_before_us = std::max(stream.not_before_us, now_us);
+  const uint64_t wait_us = stream.not_before_us - now_us;
   options_.roles.node->PostAfter(wait_us, [this, peer, transfer = stream.transfer] {
     const auto current = streams_.find(peer);
     if (current != streams_.end() && current->second.transfer == transfer)
@@ -98,8 +99,8 @@ void SnapshotSender::OnChunk(NodeId peer, uint64_t transfer, uint64_t number,
     stream.ended = true;
     return Pump(peer);
   }
-  const uint64_t pace_us = chunk->size() * 1'000'000 / std::max<uint64_t>(1, options_.bytes_per_s);
-  stream.not_before_us = std::max(stream.not_before_us, options_.clock->MonotonicUs()) + pace_us;
+  // The pause counts from the start of the read, or the time for reading would lower the rate.
+  stream.not_before_us += chunk->size() * 1'000'000 / std::max<uint64_t>(1, options_.bytes_per_s);
   stream.next = number + 1;
   if (is_verifying) return Pump(peer);
   options_.send(peer, {.transfer = transfer,

@@ -96,6 +96,27 @@ class SnapshotSenderTest : public testing::Test {
        .on_failed = [this](const raft::SnapshotFailed&) { has_failed_ = true; }}};
 };
 
+TEST_F(SnapshotSenderTest, TheTimeForReadingDoesNotLowerTheRate) {
+  constexpr uint64_t kByteUs = 1'000;
+  constexpr uint64_t kReadUs = 10'000;
+  SimExecutor leader_disk(&world_, {.least_us = kReadUs, .most_us = kReadUs});
+  uint64_t due_us = world_.now_us() + kReadUs;
+  const auto send = [&](NodeId, const node::SnapshotChunk& chunk) {
+    EXPECT_EQ(world_.now_us(), due_us) << "chunk " << chunk.number;
+    due_us += chunk.bytes.size() * kByteUs;
+    ++chunks_sent_;
+  };
+  node::SnapshotSender sender({.roles = {.node = &role_, .transfer = &leader_disk},
+                               .clock = &clock_,
+                               .chunk_bytes = kChunkBytes,
+                               .chunks_in_flight_max = chunk_count_,
+                               .bytes_per_s = kSecondUs / kByteUs,
+                               .send = send,
+                               .on_progress = [](NodeId, Index) {}});
+  sender.Begin(NodeId(2), {.last = kLast}, store_->view());
+  RunUntilSent(chunk_count_);
+}
+
 TEST_F(SnapshotSenderTest, ChunksThatWaitForAFrozenDiskAreNotSentAgain) {
   Begin();
   RunUntilSent(kInFlightMax);

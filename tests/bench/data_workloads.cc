@@ -150,7 +150,7 @@ Results RenewLeases(Client* client) {
             load->Finish(open.extract(open.lower_bound(reply.id())).mapped());
           });
     }
-    const uint64_t number = step.number % FLAGS_leases;
+    const uint64_t number = (FLAGS_first + step.number) % FLAGS_leases;
     etcdserverpb::LeaseKeepAliveRequest request;
     request.set_id(LeaseOf(number));
     open.emplace(request.id(), step);

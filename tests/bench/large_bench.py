@@ -7,13 +7,19 @@ of a queue and as many former holders of a lock, which are not compacted. After 
   restart   the same calls just after a restart with an empty page cache
   join      a learner with the same memory joins and catches up, beside writes and the same calls
   snapshot  keelctl saves a snapshot beside writes and the same calls, and restores it with the same memory
+  expiry    the same calls while all --leases expire at the same moment, because nobody renews them after a restart
 
+Each of the --leases has one key. Beside the calls of the other sections, each is renewed after a third of its TTL, as the
+libraries do, and none may expire. Try them with --keys=1000000 --leases=100000.
+
+The default run needs about an hour and 60 GB of disk.
 A section that fails does not stop the others. The memory limit needs root, and with cgroups v2 also systemd.
 """
 
 import argparse
 import contextlib
 import functools
+import math
 import os
 import pathlib
 import random
@@ -44,6 +50,7 @@ WRITTEN_ROW_BYTES = 5_000
 WRITTEN_ORDERS_PER_TXN = 10
 PAGE_KEYS = 20
 WAITING_TASKS = 50
+LEASE_CONNECTIONS = 100
 STEP_S_MAX = 3600
 # etcd's messages keep Keel's fields as unknown ones.
 SKIP_COUNT = b"\xc0\x3e\x01"
@@ -52,6 +59,11 @@ COUNT_IS_WAITING_TASKS = rpc.Compare(target=1001).SerializeToString() + b"\xc8\x
 
 def print_figures(label, *figures):
     print_cells(f"  {label}", map(format_number, figures))
+
+
+def print_rounds(whose, rounds):
+    times_ms = [each.p99_us / 1000 for each in rounds] or [math.nan]
+    print_figures(f"{whose} p99 in the median and the worst round, ms", statistics.median(times_ms), max(times_ms))
 
 
 def numbered(table, number):
@@ -77,9 +89,9 @@ def await_member(member, what, condition):
     assert member.is_running(), f"{member.name} has ended with {member.process.returncode}"
 
 
-def start(member, **flags):
+def start(member):
     began = time.monotonic()
-    member.start(**flags)
+    member.start()
     await_member(member, "the start", member.is_healthy)
     print_figures(f"{member.name}: s from its start until it is healthy", time.monotonic() - began)
 
@@ -93,6 +105,7 @@ class Shop:
         self.random = random.Random(1)
         self.orders = 0
         self.lease = None
+        self.renewals = 0
 
     def new_member(self, name):
         member = self.cluster.new_member(name)
@@ -105,7 +118,7 @@ class Shop:
             yield Client(channel)
 
     def keelctl(self, *arguments, runner=()):
-        """Returns the output, the seconds, and the peak of the resident memory in MiB."""
+        """Returns the output, the seconds, the CPU seconds, and the peak of the resident memory in MiB."""
         command = self.cluster.client_command(self.options.keelctl, "--dial-timeout=20s", *arguments, endpoints=[self.member])
         began = time.monotonic()
         with subprocess.Popen([*runner, *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=ENVIRONMENT) as process:
@@ -115,22 +128,39 @@ class Shop:
             finally:
                 process.kill()
         assert status == 0, f"{command} has ended with {os.waitstatus_to_exitcode(status)}: {output}"
-        return output, time.monotonic() - began, usage.ru_maxrss / 1024
+        return output, time.monotonic() - began, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
 
-    def place_orders(self, count, **flags):
+    def run_load(self, mode, **flags):
         try:
-            result = run_client(self.options.client, self.member.client_url, mode="orders", keys=self.options.keys, first=self.orders,
-                                count=count, connections=1, seconds=STEP_S_MAX, **flags)
+            return run_client(self.options.client, self.member.client_url, mode=mode, seconds=STEP_S_MAX, **flags)
         except SystemExit as error:
             raise AssertionError(error.code) from None
+
+    def place_orders(self, count, **flags):
+        result = self.run_load("orders", keys=self.options.keys, first=self.orders, count=count, connections=1, **flags)
         self.orders += count
         return result
 
-    def check_orders(self, member, orders):
-        request = rpc.RangeRequest(key=b"orders/", range_end=numbered(b"orders", orders), count_only=True, serializable=True)
+    def renew_leases(self):
+        """Renews the leases that are due in the next two seconds. It fails if one of them has expired."""
+        leases = self.options.leases
+        rate = math.ceil(3 * leases / self.options.lease_ttl)
+        result = self.run_load("renew", leases=leases, first=self.renewals, count=2 * rate, rate=rate, connections=min(leases, LEASE_CONNECTIONS))
+        self.renewals += result.count
+        return result
+
+    def count_keys(self, member, **keys):
         with self.connect(member) as client:
-            count = client.kv.Range(request, timeout=CALL_TIMEOUT_S).count
+            return client.kv.Range(rpc.RangeRequest(**keys, count_only=True, serializable=True), timeout=CALL_TIMEOUT_S).count
+
+    def count_leased_keys(self, member):
+        return self.count_keys(member, **prefix(b"/registry/"))
+
+    def check_keys(self, member, orders):
+        count = self.count_keys(member, key=b"orders/", range_end=numbered(b"orders", orders))
         assert count == orders, f"{member.name} has {count} of the first {orders} orders"
+        count = self.count_leased_keys(member)
+        assert count == self.options.leases, f"{member.name} has {count} of the {self.options.leases} keys with a lease"
 
     def read_pages(self, client):
         for suffix, fields in (("", SKIP_COUNT), (", with the count", b"")):
@@ -182,17 +212,25 @@ class Shop:
                     print_figures(label, len(times), times[0], statistics.median(times), sorted(times)[len(times) * 99 // 100], max(times))
 
     @contextlib.contextmanager
+    def renewing(self):
+        if not self.options.leases:
+            yield
+            return
+        with repeating(self.renew_leases, 0) as rounds:
+            yield
+        print_rounds("the renewals'", rounds)
+
+    @contextlib.contextmanager
     def under_load(self):
         """Makes the calls, and places orders at a steady rate in rounds of two seconds."""
         rate = max(round(self.options.write_mb * 1e6 / WRITTEN_ROW_BYTES / WRITTEN_ORDERS_PER_TXN), 1)
         write = functools.partial(self.place_orders, 2 * rate * WRITTEN_ORDERS_PER_TXN, batch=WRITTEN_ORDERS_PER_TXN, rate=rate,
                                   value_bytes=WRITTEN_ROW_BYTES, in_flight=32)
         began, orders = time.monotonic(), self.orders
-        with self.timing_calls() as call, repeating(call, 0.2), repeating(write, 0) as rounds:
+        with self.renewing(), self.timing_calls() as call, repeating(call, 0.2), repeating(write, 0) as rounds:
             yield
         print_figures("writes, MB/s", (self.orders - orders) * WRITTEN_ROW_BYTES / 1e6 / (time.monotonic() - began))
-        print_figures("their p99 in the median and the worst round, ms",
-                      *(choose(each.p99_us for each in rounds) / 1000 for choose in (statistics.median, max)))
+        print_rounds("their", rounds)
 
 
 def load(shop):
@@ -202,7 +240,7 @@ def load(shop):
     while count := min(orders - shop.orders, max(orders // 20, 100_000)):
         result = shop.place_orders(count, batch=ORDERS_PER_TXN, value_bytes=ROW_BYTES, in_flight=4)
         show_progress(f"{KEYS_PER_ORDER * shop.orders:,} keys, {KEYS_PER_ORDER * count * 1e6 / result.elapsed_us:,.0f} a second, "
-                      f"{shop.member.memory_bytes() >> 20} MiB resident")
+                      f"p99 {result.p99_us // 1000} ms, {shop.member.memory_bytes() >> 20} MiB resident, {shop.member.cpu_s():.0f} CPU s")
     print_figures("keys, and s to load them", KEYS_PER_ORDER * orders, time.monotonic() - began)
     with shop.connect() as client:
         shop.lease = client.grant()
@@ -211,12 +249,16 @@ def load(shop):
             client.write(put(key) for key in keys)
             client.write(delete(key=key) for key in keys)
         client.write(put(numbered(b"tasks", finished + number)) for number in range(WAITING_TASKS))
+    if leases := shop.options.leases:
+        granted = shop.run_load("grant", count=leases, ttl=shop.options.lease_ttl)
+        attached = shop.run_load("put", keys=leases, count=leases, order="shuffled", leased=True, value_bytes=ROW_BYTES)
+        print_figures("leases, and s to grant them and to put their keys", leases, granted.elapsed_us / 1e6, attached.elapsed_us / 1e6)
     print_usage(shop.member)
 
 
 def calls(shop):
     end = time.monotonic() + shop.options.seconds
-    with shop.timing_calls() as call:
+    with shop.renewing(), shop.timing_calls() as call:
         call()
         while time.monotonic() < end:
             call()
@@ -252,7 +294,7 @@ def join(shop):
             print_figures("snapshot transfers, complete and failed", second.metric("keel_snapshots_received_total"), sum(map(float, failures)))
         for member in (first, second):
             print_usage(member)
-        shop.check_orders(second, orders)
+        shop.check_keys(second, orders)
     finally:
         if second.is_running():
             second.kill()
@@ -263,7 +305,7 @@ def join(shop):
 def snapshot(shop):
     path, orders, restored = shop.cluster.directory / "snapshot.keel", shop.orders, shop.new_member("restored")
     with shop.under_load():
-        print_figures("keelctl snapshot save: s, and peak MiB", *shop.keelctl("snapshot", "save", "--rate=0", path)[1:])
+        print_figures("keelctl snapshot save: s, CPU s, and peak MiB", *shop.keelctl("snapshot", "save", "--rate=0", path)[1:])
         print_figures("the snapshot, MiB", path.stat().st_size / 2**20)
     print_usage(shop.member)
     shop.member.kill()
@@ -272,10 +314,24 @@ def snapshot(shop):
     alone = f"{restored.name}={restored.peer_url}"
     flags = [f"--name={restored.name}", f"--data-dir={restored.data_dir}", f"--initial-cluster={alone}", "--initial-cluster-token=test",
              f"--initial-advertise-peer-urls={restored.peer_url}"]
-    print_figures("keelctl snapshot restore: s, and peak MiB", *shop.keelctl("snapshot", "restore", path, *flags, runner=restored.runner)[1:])
-    start(restored, initial_cluster=alone)
-    shop.check_orders(restored, orders)
+    print_figures("keelctl snapshot restore: s, CPU s, and peak MiB", *shop.keelctl("snapshot", "restore", path, *flags, runner=restored.runner)[1:])
+    restored.joined = {"initial-cluster": alone}
+    shop.member = restored
+    start(restored)
+    shop.check_keys(restored, orders)
     print_usage(restored)
+
+
+def expiry(shop):
+    member, leases = shop.member, shop.options.leases
+    member.stop(CALL_TIMEOUT_S)
+    start(member)
+    await_member(member, "the first lease has expired", lambda: shop.count_leased_keys(member) < leases)
+    began = time.monotonic()
+    with shop.timing_calls() as call, repeating(call, 0):
+        await_member(member, "all leases have expired", lambda: shop.count_leased_keys(member) == 0)
+        print_figures("s from the first expired lease to the last", time.monotonic() - began)
+    print_usage(member)
 
 
 def run_section(shop, section):
@@ -292,14 +348,16 @@ def run_section(shop, section):
 
 
 def main():
-    sections = {section.__name__: section for section in (calls, restart, join, snapshot)}
+    sections = {section.__name__: section for section in (calls, restart, join, snapshot, expiry)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     for flag, program in (("--server", "keeld"), ("--client", "data-load"), ("--keelctl", "keelctl")):
         parser.add_argument(flag, default=program_path(program))
     parser.add_argument("--only", nargs="+", choices=sections, default=list(sections), help="run only these sections")
-    parser.add_argument("--keys", type=int, default=30_000_000, help="the data is in TMPDIR, which must not be a tmpfs")
+    parser.add_argument("--keys", type=int, default=100_000_000, help="the data is in TMPDIR, which must not be a tmpfs")
     parser.add_argument("--finished", type=int, default=100_000)
-    parser.add_argument("--memory-mib", type=int, default=2048, help="memory of each member, with its page cache; 0 is no limit")
+    parser.add_argument("--leases", type=int, default=0)
+    parser.add_argument("--lease-ttl", type=int, default=60, help="in seconds; granting all leases must take less than a third of it")
+    parser.add_argument("--memory-mib", type=int, default=4096, help="memory of each member, with its page cache; 0 is no limit")
     parser.add_argument("--write-mb", type=float, default=5, help="MB a second that are written beside the transfers")
     parser.add_argument("--seconds", type=float, default=15, help="length of the sections calls and restart")
     options = parser.parse_args()
@@ -307,6 +365,8 @@ def main():
         parser.error("want at least 100 keys")
     if options.memory_mib and os.geteuid() != 0:
         parser.error("only root can limit the memory: use sudo, or --memory-mib=0")
+    if not options.leases:
+        del sections["expiry"]
     require(options.server, options.client, options.keelctl)
     print(f"load, on {describe_machine()}", flush=True)
     with Cluster(options.server, nodes=0, starts=False, extra=[STEADY_LEADER, f"--max-txn-ops={KEYS_PER_ORDER * ORDERS_PER_TXN}"]) as cluster:

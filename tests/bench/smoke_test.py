@@ -93,13 +93,22 @@ def test_the_aged_store_has_all_its_figures(steady_leader):
         assert row in output
 
 
+def bench_large_store(arguments):
+    return bench("large", f"--client={program_path('data-load')}", f"--keelctl={program_path('keelctl')}", "--keys=3000",
+                 "--finished=100", "--memory-mib=0", "--seconds=0", "--write-mb=0.1", "--leases=20", *arguments.split())
+
+
 def test_the_large_store_has_all_its_figures():
-    output = bench("large", f"--client={program_path('data-load')}", f"--keelctl={program_path('keelctl')}", "--keys=3000",
-                   "--finished=100", "--memory-mib=0", "--seconds=0", "--write-mb=0.1")
-    for row in ("the newest 20 orders, with the count", "a random page of 20  ", "claiming a task", "etcd's mutex"):
+    output = bench_large_store("--lease-ttl=600 --only calls restart join snapshot")
+    for row in ("the newest 20 orders, with the count", "a random page of 20  ", "claiming a task", "etcd's mutex", "the renewals' p99"):
         assert output.count(row) == 4, f"each section has {row}"
     for row in ("snapshot transfers", "keelctl snapshot restore", "restored: resident MiB"):
         assert row in output
+
+
+@pytest.mark.slow
+def test_the_leases_of_the_large_store_expire():
+    assert "from the first expired lease to the last" in bench_large_store("--lease-ttl=8 --only expiry")
 
 
 def test_the_scenarios_have_all_their_figures(steady_leader):
@@ -114,9 +123,9 @@ def test_the_long_shop_has_all_its_figures_and_reuses_its_orders(root, steady_le
     flags = [f"--slow-reads={program_path('slow-reads')}", f"--keep={tmp_path}", "--rows=210", "--callers=2", "--seconds=0.1", "--write-seconds=0.1"]
     output = bench("shop_long", *flags)
     loads = re.findall(r"^\| (.*) callers(?: \| [\d,.]+){3} \|$", output, re.MULTILINE)
-    assert len(loads) == 9, "each load has two rates and their ratio"
-    for condition in ("from Python", "1 ms for each disk read"):
-        assert sum(condition in load for load in loads) == 2
+    assert len(loads) == 11, "each load has two rates and their ratio"
+    for condition, count in ("from Python", 4), ("1 ms for each disk read", 2):
+        assert sum(condition in load for load in loads) == count
     assert "p99.9" in output and "checkpoint" in output
     imported = {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")}
     assert "changes of a status" in bench("shop_long", *flags, "--only", "writes")

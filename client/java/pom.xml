@@ -96,7 +96,7 @@
                 </dependset>
                 <copy todir="${project.build.directory}/proto/api" encoding="UTF-8">
                   <fileset dir="${keel.root}/api"
-                           includes="authpb/* etcdserverpb/* mvccpb/* keel/errors.proto keel/http.proto keel/kv.proto keel/session.proto keel/tables.proto"
+                           includes="authpb/* etcdserverpb/* mvccpb/* keel/batch.proto keel/errors.proto keel/http.proto keel/kv.proto keel/session.proto keel/tables.proto"
                            excludes="etcdserverpb/files.proto"/>
                   <filterchain>
                     <tokenfilter>

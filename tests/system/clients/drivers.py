@@ -27,7 +27,7 @@ VARIANTS = {"cpp": {"cpp": []},
             "go": {"go": [], "go-clientv3": ["clientv3"]},
             "java": {"java": []}}
 # The drivers whose libraries merge concurrent calls.
-MERGING = ("go",)
+MERGING = ("cpp", "go", "java")
 # Longer than the libraries' default timeout, so that a scenario shows their error.
 REPLY_TIMEOUT_S = 90
 ENVIRONMENT = {name: value for name, value in os.environ.items()

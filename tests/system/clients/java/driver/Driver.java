@@ -111,6 +111,7 @@ public final class Driver {
     if (request.has("timeout_ms")) {
       builder.timeout(Duration.ofMillis(request.get("timeout_ms").asLong()));
     }
+    builder.singleCalls(request.path("single_calls").asBoolean());
     return builder.etcdLocks(request.path("etcd_locks").asBoolean()).build();
   }
 

@@ -35,6 +35,7 @@ public final class KeelClientBuilder {
   private Duration timeout = Duration.ofSeconds(30);
   private Codec codec;
   private boolean etcdLocks;
+  private boolean singleCalls;
 
   KeelClientBuilder() {}
 
@@ -98,6 +99,15 @@ public final class KeelClientBuilder {
   }
 
   /**
+   * Makes each call travel alone. Otherwise concurrent calls to one member travel together on one
+   * stream, which is cheaper but hides them from a proxy.
+   */
+  public KeelClientBuilder singleCalls(boolean singleCalls) {
+    this.singleCalls = singleCalls;
+    return this;
+  }
+
+  /**
    * Returns a client. It connects when it is first used.
    *
    * @throws KeelException.InvalidArgument if an endpoint or a variable is invalid
@@ -150,14 +160,15 @@ public final class KeelClientBuilder {
             ? new TlsFiles(caFile, certificateFile, keyFile, verifies)
             : null;
     if (user != null) {
-      return new Settings(parsed, tls, user, password, timeout);
+      return new Settings(parsed, tls, user, password, timeout, singleCalls);
     }
     String name = variables.text("USER", "");
     String secret = variables.text("PASSWORD", "");
     int colon = secret.isEmpty() ? name.indexOf(':') : -1;
     return colon < 0
-        ? new Settings(parsed, tls, name, secret, timeout)
-        : new Settings(parsed, tls, name.substring(0, colon), name.substring(colon + 1), timeout);
+        ? new Settings(parsed, tls, name, secret, timeout, singleCalls)
+        : new Settings(
+            parsed, tls, name.substring(0, colon), name.substring(colon + 1), timeout, singleCalls);
   }
 
   /** Reads the environment by keelctl's rules. An empty variable counts as missing. */

@@ -23,7 +23,8 @@ record KeelSettings(
     Map<String, String> labels,
     Path cacheDirectory,
     Duration timeout,
-    boolean etcdLocks) {
+    boolean etcdLocks,
+    boolean singleCalls) {
 
   static KeelSettings bind(Binder binder) {
     var settings =
@@ -38,7 +39,8 @@ record KeelSettings(
             bindLabels(binder),
             bindPath(binder, "keel.cache-directory"),
             binder.bind("keel.timeout", Duration.class).orElse(null),
-            binder.bind("keel.etcd-locks", Boolean.class).orElse(false));
+            binder.bind("keel.etcd-locks", Boolean.class).orElse(false),
+            binder.bind("keel.single-calls", Boolean.class).orElse(false));
     if ((settings.certificate == null) != (settings.key == null)) {
       throw new IllegalArgumentException("set both keel.tls.certificate and keel.tls.key, or none");
     }
@@ -50,7 +52,7 @@ record KeelSettings(
 
   /** Without endpoints, the client reads keelctl's variables. */
   KeelClient newClient() {
-    KeelClientBuilder builder = KeelClient.builder().etcdLocks(etcdLocks);
+    KeelClientBuilder builder = KeelClient.builder().etcdLocks(etcdLocks).singleCalls(singleCalls);
     if (!endpoints.isEmpty()) {
       builder.endpoints(endpoints);
     }

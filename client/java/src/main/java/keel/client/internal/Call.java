@@ -85,7 +85,7 @@ final class Call implements Dispatcher.Task {
     boolean isLate = false;
     for (Attempt attempt : running) {
       Exchange exchange = attempt.exchange;
-      if (!exchange.wasSent() && nowUs >= exchange.startedUs + CONNECT_TIMEOUT_US) {
+      if (!exchange.hasConnection() && nowUs >= exchange.startedUs + CONNECT_TIMEOUT_US) {
         exchange.expire();
         return;
       }
@@ -158,8 +158,10 @@ final class Call implements Dispatcher.Task {
     }
     var attempt = new Attempt(member, clusterId);
     running.add(attempt);
+    byte[] bytes = request.bytesAt(Time.nowUs() - startedUs);
+    Merger merger = dispatcher.mergesCalls && request.isMergeable() ? member.merger : null;
     // The dispatcher's tick ends the attempt, which is cheaper than a timer for each one.
-    attempt.exchange.start(request.rpc(), request.bytesAt(Time.nowUs() - startedUs), metadata, 0);
+    attempt.exchange.start(request.rpc(), bytes, metadata, merger);
   }
 
   // The earlier attempts go on, because their member may answer first, or have the only full reply.

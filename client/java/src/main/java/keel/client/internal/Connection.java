@@ -22,7 +22,7 @@ import java.util.logging.Logger;
  * The channel to one endpoint. A channel that cannot connect is replaced: gRPC would wait up to two
  * minutes for its next try, and would keep the old TLS files.
  */
-final class Connection {
+class Connection {
   private static final int CONNECT_TIMEOUT_MS = 2_000;
   private static final long RECONNECT_GAP_US = 20_000;
   // A handshake gets this long. The JVM also remembers an unknown host for this long, and each new

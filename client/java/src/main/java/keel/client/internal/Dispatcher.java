@@ -43,6 +43,7 @@ public final class Dispatcher {
   final SilenceDetector silence;
   final Login login;
   final Session session;
+  final boolean mergesCalls;
 
   private final long timeoutUs;
   private final Set<Task> tasks = new LinkedHashSet<>();
@@ -119,6 +120,7 @@ public final class Dispatcher {
   /** Creates the core. It connects when it is first used. */
   public Dispatcher(Settings settings) {
     timeoutUs = Time.toUs(settings.timeout());
+    mergesCalls = !settings.singleCalls();
     members = new Members(settings, loop);
     discovery = new Discovery(this, members);
     silence = new SilenceDetector(this, members, hedging);

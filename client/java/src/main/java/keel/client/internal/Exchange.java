@@ -9,7 +9,7 @@ import io.grpc.Status;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
-/** One request to one member, without retries. */
+/** One request to one member, without retries. It travels alone, or merged with others. */
 final class Exchange extends ClientCall.Listener<byte[]> {
   final Member member;
   final long startedUs = Time.nowUs();
@@ -22,7 +22,15 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   private final Connection connection;
   private final Consumer<Exchange> onEnd;
   private final SendTracer tracer = new SendTracer();
+  private Rpc rpc;
+  private byte[] request;
+  private Metadata metadata;
+  private CallOptions options = CallOptions.DEFAULT;
+  // At most one of these two is set.
   private ClientCall<byte[], byte[]> call;
+  private BatchStream.Merged merged;
+  // This is set while the merger counts the exchange.
+  private Merger merger;
   private int uploadBytes;
   private boolean hasEnded;
 
@@ -37,13 +45,31 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     this.onEnd = onEnd;
   }
 
-  /** Sends the request. The timeout 0 means none. */
+  /** Sends the request alone. The timeout 0 means none. */
   void start(Rpc rpc, byte[] request, Metadata metadata, long timeoutUs) {
-    CallOptions options = CallOptions.DEFAULT.withStreamTracerFactory(tracer);
     if (timeoutUs != 0) {
       options = options.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
     }
-    call = connection.newCall(rpc, options);
+    start(rpc, request, metadata, null);
+  }
+
+  /** Sends the request without a timeout. Unless the merger is null, it may travel with others. */
+  void start(Rpc rpc, byte[] request, Metadata metadata, Merger merger) {
+    this.rpc = rpc;
+    this.request = request;
+    this.metadata = metadata;
+    this.merger = merger;
+    BatchStream stream = merger == null ? null : merger.enter();
+    merged = stream == null ? null : stream.add(this, rpc, request, metadata);
+    if (merged == null) {
+      sendAlone();
+    }
+  }
+
+  /** A stream calls this too, for a merged request that the member has not begun. */
+  void sendAlone() {
+    merged = null;
+    call = connection.newCall(rpc, options.withStreamTracerFactory(tracer));
     if (request.length >= Hedging.UPLOAD_BYTES_MIN) {
       uploadBytes = request.length;
       member.uploadBytes += uploadBytes;
@@ -59,6 +85,8 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     end();
     if (call != null) {
       call.cancel("the client needs no reply", null);
+    } else if (merged != null) {
+      merged.cancel();
     }
   }
 
@@ -76,9 +104,14 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     member.noteFailure(result);
   }
 
-  /** Returns false only if the request certainly has not left this process. */
+  /** Returns false only if the request certainly cannot be executed. */
   boolean wasSent() {
-    return tracer.wasSent;
+    return merged != null ? merged.wasSent() : tracer.wasSent;
+  }
+
+  /** A merged request has a connection, even while it waits for its turn on a slow link. */
+  boolean hasConnection() {
+    return merged != null || tracer.wasSent;
   }
 
   long ageUs() {
@@ -96,9 +129,14 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     if (hasEnded) {
       return;
     }
+    finish(result.isOk() ? null : Failure.of(result, trailers, wasSent()));
+  }
+
+  /** Ends the exchange with this failure, or with its reply if the failure is null. */
+  void finish(Failure result) {
     end();
-    if (!result.isOk()) {
-      fail(Failure.of(result, trailers, wasSent()));
+    if (result != null) {
+      fail(result);
     } else if (reply == null) {
       fail(new Failure(Status.UNAVAILABLE.withDescription("the member sent no reply"), null, true));
     } else {
@@ -111,6 +149,10 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     hasEnded = true;
     member.uploadBytes -= uploadBytes;
     uploadBytes = 0;
+    if (merger != null) {
+      merger.leave();
+      merger = null;
+    }
   }
 
   /** Notices that gRPC gives the request to a connection. */

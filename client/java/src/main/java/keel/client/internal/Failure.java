@@ -13,7 +13,7 @@ import keel.client.internal.api.ErrorTrailer;
  * A failed attempt, and its meaning for the request. See api/keel/errors.proto.
  *
  * @param details null unless a member has sent the failure, rather than the transport or a proxy
- * @param wasSent false only if the request certainly has not left this process
+ * @param wasSent false only if the request certainly cannot be executed
  */
 record Failure(Status status, ErrorDetails details, boolean wasSent) {
   /** A request gives up after so many stubborn failures in a row. */
@@ -31,6 +31,21 @@ record Failure(Status status, ErrorDetails details, boolean wasSent) {
 
   static Failure of(Status status, Metadata trailers, boolean wasSent) {
     return new Failure(status, parseDetails(trailers.get(TRAILER)), wasSent);
+  }
+
+  /** Returns the failure that a single call would have had instead of this google.rpc.Status. */
+  static Failure ofMerged(byte[] encoded) {
+    try {
+      ErrorTrailer error = ErrorTrailer.parseFrom(encoded);
+      if (error.getCode() != Status.Code.OK.value()) {
+        Status status = Status.fromCodeValue(error.getCode()).withDescription(error.getMessage());
+        return new Failure(status, parseDetails(encoded), true);
+      }
+    } catch (InvalidProtocolBufferException e) {
+      // A member sends no such error.
+    }
+    return new Failure(
+        Status.INTERNAL.withDescription("the server's reply is invalid"), null, true);
   }
 
   private static ErrorDetails parseDetails(byte[] trailer) {

@@ -11,6 +11,7 @@ final class Member {
 
   final Endpoint endpoint;
   final Connection connection;
+  final Merger merger;
   // A member limits the streams of a connection, so watches must not use up those of the calls.
   final Connection watchConnection;
   // On the other connections, a probe would wait behind large messages.
@@ -46,6 +47,7 @@ final class Member {
   Member(Endpoint endpoint, Loop loop, TlsFiles tls, boolean isSeed) {
     this.endpoint = endpoint;
     this.connection = new Connection(endpoint, loop, tls);
+    this.merger = new Merger(connection, loop);
     this.watchConnection = new Connection(endpoint, loop, tls);
     this.probeConnection = new Connection(endpoint, loop, tls);
     this.isSeed = isSeed;

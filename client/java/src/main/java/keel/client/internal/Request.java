@@ -20,6 +20,14 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     return wait.toBuilder().setWaitMs(restMs).build().toByteArray();
   }
 
+  /** Returns whether the request may travel together with others, unless it is large. */
+  boolean isMergeable() {
+    return switch (rpc) {
+      case RANGE, PUT, DELETE, TXN -> kind.isShort();
+      default -> false;
+    };
+  }
+
   /** Decides where a request goes, and whether it may be repeated and hedged. */
   public enum Kind {
     /** A read of single keys. */

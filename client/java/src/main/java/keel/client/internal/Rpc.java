@@ -1,5 +1,6 @@
 package keel.client.internal;
 
+import com.google.protobuf.ByteString;
 import com.google.protobuf.InvalidProtocolBufferException;
 import com.google.protobuf.Parser;
 import io.grpc.Drainable;
@@ -22,6 +23,7 @@ public enum Rpc {
   PUT("etcdserverpb.KV/Put"),
   DELETE("etcdserverpb.KV/DeleteRange"),
   TXN("keel.api.KV/Txn"),
+  BATCH("keel.api.Batch/Calls"),
   CREATE_TABLE("keel.api.Tables/Create"),
   LIST_TABLES("keel.api.Tables/List"),
   DROP_TABLE("keel.api.Tables/Drop"),
@@ -44,6 +46,8 @@ public enum Rpc {
       Metadata.Key.of("keel-avoid-fenced", Metadata.ASCII_STRING_MARSHALLER);
 
   final MethodDescriptor<byte[], byte[]> method;
+  // A merged call names its method like this.
+  final ByteString path;
 
   /** Returns a name such as etcdserverpb.KV/Put. */
   public String fullName() {
@@ -51,12 +55,13 @@ public enum Rpc {
   }
 
   Rpc(String name) {
+    path = ByteString.copyFromUtf8("/" + name);
     var bytes = new BytesMarshaller();
     method =
         MethodDescriptor.newBuilder(bytes, bytes)
             .setFullMethodName(name)
             .setType(
-                name.endsWith("/Watch")
+                name.endsWith("/Watch") || name.endsWith("/Calls")
                     ? MethodDescriptor.MethodType.BIDI_STREAMING
                     : MethodDescriptor.MethodType.UNARY)
             .build();

@@ -14,7 +14,8 @@ class DispatcherTest {
   @Test
   void anErrorInATickEndsTheTasksInsteadOfTheirTimeouts() {
     var endpoints = List.of(Endpoint.parse("127.0.0.1:1", false));
-    var dispatcher = new Dispatcher(new Settings(endpoints, null, "", "", Duration.ofHours(1)));
+    var dispatcher =
+        new Dispatcher(new Settings(endpoints, null, "", "", Duration.ofHours(1), false));
     var ended = new CompletableFuture<KeelException>();
     var task =
         new Dispatcher.Task() {

@@ -53,7 +53,7 @@ build_app() {
 format() {
   maven "${DEPENDENCY_PLUGIN}:copy" "-Dartifact=${FORMATTER}" "-DoutputDirectory=${OUT}/formatter" \
     --file "${LIBRARY}/pom.xml"
-  find "${LIBRARY}/src" "${STARTER}/src" "${HERE}" -name '*.java' -print0 |
+  find "${LIBRARY}/src" "${STARTER}/src" "${HERE}" "${ROOT}/tests/bench" -name '*.java' -print0 |
     xargs -0 java "${QUICK_JVM[@]}" -jar "${OUT}"/formatter/*.jar "$@"
 }
 

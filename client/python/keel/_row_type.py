@@ -108,9 +108,17 @@ def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
             if is_plain := list_options(hint).keys() <= hints.PLAIN:
                 from_json(value, hint)
             if is_written or not is_plain:
-                from_json({field: value}, narrow_type(row_type, (field,)))
+                record = from_json({field: value}, narrow_type(row_type, (field,)))
+            if is_written and not is_plain:
+                _check_form(value, json.loads(encode_json(record)).get(field))
         except Exception as error:  # Validators and codecs raise errors of their own.
             raise InvalidArgumentError(f"invalid value for the field {field!r}: {error}") from error
+
+
+def _check_form(value: Any, stored: Any) -> None:
+    """Reading forgives a number for a Decimal, but a later comparison with the row would not."""
+    if isinstance(stored, str) and not isinstance(value, str):
+        raise TypeError(f"want a value of the field's own type, but found {type(value).__name__}")
 
 
 def are_plain_matches(row_type: Any, fields: dict[str, Any]) -> bool:

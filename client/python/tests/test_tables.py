@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import datetime
 import decimal
 import pickle
 import uuid
@@ -462,3 +463,24 @@ def test_asyncio_has_tables_and_workers(member, orders, queue):
             return await client.query(orders)
 
     assert asyncio.run(main()) == [keel.Row(1, Order("ann", 9))]
+
+
+@dataclasses.dataclass
+class Invoice:
+    total: decimal.Decimal
+    at: datetime.datetime
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"total": 0.3}, {"total": "NaN"}, {"at": "2024-01-01T00:00:00"}, {"at": datetime.date.max}],
+)
+def test_an_update_refuses_a_value_that_the_row_could_not_have(client, changes):
+    table = keel.Table(uuid.uuid4().hex, Invoice)
+    client.create(table)
+    now = datetime.datetime.now(datetime.timezone.utc)
+    number = client.insert(table, Invoice(decimal.Decimal(1), now))
+    with pytest.raises(keel.InvalidArgumentError, match=f"field '{min(changes)}'"):
+        client.update(table, number, set=changes)
+    client.update(table, number, set={"total": decimal.Decimal("0.3"), "at": now})
+    client.update(table, number, expect={"total": client.get_row(table, number).total})

@@ -46,8 +46,8 @@ type Config struct {
 	// them with etcd's clients. No other key may then begin with NAME/.
 	EtcdLocks bool
 
-	// SingleCalls makes each call travel alone. Otherwise concurrent calls to one member travel
-	// together on one stream, which is several times cheaper but hides them from a proxy.
+	// SingleCalls makes each call travel alone. Otherwise concurrent calls to one member are merged
+	// into batches on one stream, which is cheaper but hides them from a proxy.
 	SingleCalls bool
 
 	// Observer, if set, sees each call. The package keelotel has one for OpenTelemetry.

@@ -37,11 +37,19 @@ class Codec(NamedTuple):
 codecs: dict[type, Codec] = {}
 _cache: dict[tuple[Any, ...], tuple[Any, Any]] = {}
 _CACHE_SIZE_MAX = 4096
+_MADE_AT_EACH_USE = (types.GenericAlias, UNIONS[1])
 
 
 def add_codec(kind: type, codec: Codec) -> None:
     codecs[kind] = codec
     _cache.clear()
+
+
+def _identify(hint: Any) -> object:
+    """A hint such as `list[str]` is a new object each time that it is written."""
+    if type(hint) not in _MADE_AT_EACH_USE:
+        return id(hint)
+    return id(typing.get_origin(hint)), *map(_identify, hint.__args__)
 
 
 def cache_by_hint(function: F) -> F:
@@ -53,7 +61,7 @@ def cache_by_hint(function: F) -> F:
 
     @functools.wraps(function)
     def find(hint: Any, *more: Any) -> Any:
-        key = function, id(hint), more
+        key = function, _identify(hint), more
         if (found := _cache.get(key)) is None:
             if len(_cache) >= _CACHE_SIZE_MAX:
                 _cache.clear()

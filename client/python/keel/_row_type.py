@@ -19,7 +19,6 @@ from ._hints import is_model, list_options, unwrap
 from ._json_form import from_json
 
 
-@hints.cache_by_hint
 def find_attributes(row_type: Any) -> dict[str, str] | None:
     """Returns a type's fields by their names in JSON, or None if it declares none."""
     kind = unwrap(row_type)[0]

@@ -214,29 +214,18 @@ class Row(Generic[T]):
         value: It raises `DecodeError` if the row does not fit the type. An update can repair that.
     """
 
-    __slots__ = ("id", "value")
     id: int | str | Reference
     value: T
 
     def __init__(self, id: int | str | Reference, value: T) -> None:
-        _set_id(self, id)
-        _set_value(self, value)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return Row, (self.id, self.value)
-
-
-# These get past a frozen class more quickly than the constructor that dataclasses would make.
-_set_id, _set_value = (vars(Row)[name].__set__ for name in Row.__slots__)
+        # This gets past a frozen class more quickly than the constructor of a dataclass would.
+        fields = self.__dict__
+        fields["id"], fields["value"] = id, value
 
 
 class _UnreadableRow(Row[Any]):
     def __init__(self, id: object, name: str, cause: BaseException | None) -> None:
-        _set_id(self, id)
-        vars(self).update(_name=name, _cause=cause)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return _UnreadableRow, (self.id, self._name, self._cause)
+        vars(self).update(id=id, _name=name, _cause=cause)
 
     def __getattr__(self, attribute: str) -> Any:
         if attribute != "value":

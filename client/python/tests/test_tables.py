@@ -332,6 +332,7 @@ def test_a_row_that_does_not_fit_fails_alone_and_can_be_repaired(client, orders)
     bad, good = client.query(orders)
     assert (bad.id, good) == (1, keel.Row(2, Order("ann", 2))) and "1" in repr(bad)
     assert repr(pickle.loads(pickle.dumps([bad, good]))) == repr([bad, good])
+    assert vars(good) == {"id": 2, "value": Order("ann", 2)}
     for read in lambda: bad.value, lambda: client.get_row(orders, 1):
         with pytest.raises(keel.DecodeError, match=f"row 1 of the table '{orders.name}'.*total"):
             read()

@@ -194,3 +194,21 @@ def test_a_table_checks_and_selects_the_fields_of_a_model(client):
     assert [vars(row.value) for row in page] == [
         {"order": order, "wait": datetime.timedelta(seconds=2 * order)} for order in (0, 1)
     ]
+
+
+def test_a_table_may_be_declared_before_its_model_is_complete(client):
+    class Basket(pydantic.BaseModel):
+        model_config = pydantic.ConfigDict(alias_generator=str.upper)
+        user: str
+        items: list["Item"] = []
+
+    baskets = keel.Table("baskets", Basket, indexes=["USER"])
+
+    class Item(pydantic.BaseModel):
+        count: int
+
+    Basket.model_rebuild()
+    client.create(baskets)
+    number = client.insert(baskets, Basket(USER="ann"))
+    client.update(baskets, number, set={"ITEMS": [Item(count=1)]})
+    assert client.get_row(baskets, number).items == [Item(count=1)]

@@ -27,12 +27,21 @@ constexpr size_t kMergedFieldsBytesMax = size_t{8} * 1024;
 // gRPC's longest timeout is about this long, and adding it to a clock cannot overflow.
 constexpr uint64_t kMergedTimeoutUsMax = uint64_t{1} << 58;
 
+// A proxy that traces gives the stream a span of its own, which is not that of any call in it.
+Metadata WithoutTrace(const Metadata& fields) {
+  Metadata others;
+  for (size_t i = 0; i < fields.size(); ++i) {
+    if (fields[i].name != "traceparent") others.Add(fields[i]);
+  }
+  return others;
+}
+
 }  // namespace
 
 BatchStream::BatchStream(const Environment& environment, const CallContext& context)
     : environment_(environment),
       carrier_(environment.sink, environment.carrier),
-      stream_fields_(context.metadata),
+      stream_fields_(WithoutTrace(context.metadata)),
       context_{.path = {},
                .metadata = fields_,
                .peer = context.peer,
@@ -59,17 +68,17 @@ Flow BatchStream::OnMessage(std::string_view message) {
   }
   environment_.totals->wasted += static_cast<uint64_t>(batch.cancelled_size());
   owes_message_ |= message.empty();
-  FlushSoon();
+  environment_.host->RequestFlush();
   return turns_.size() < kUnsentRepliesMax ? Flow::kMore : Flow::kPause;
 }
 
 void BatchStream::OnHalfClose() {
   is_half_closed_ = true;
-  FlushSoon();
+  environment_.host->RequestFlush();
 }
 
 bool BatchStream::IsClosing() const {
-  return is_half_closed_ || last_number_ > kNumberMax || environment_.host->IsDraining();
+  return is_half_closed_ || last_number_ > kNumberMax || environment_.host->MustGiveWay();
 }
 
 bool BatchStream::ReadFields(std::string_view lines) {
@@ -164,7 +173,7 @@ void BatchStream::StopRunning(Call* call, Code code) {
 void BatchStream::QueueReply(uint64_t number, Call* call) {
   environment_.totals->unsent_bytes += kReplyOverheadBytes + call->reply.size();
   turns_.PushBack(number);
-  FlushSoon();
+  environment_.host->RequestFlush();
 }
 
 void BatchStream::Drop(StreamId key) {
@@ -185,18 +194,12 @@ void BatchStream::End(Status status) {
 
 // ---- replies ----
 
-void BatchStream::FlushSoon() {
-  if (!std::exchange(is_flush_requested_, true))
-    environment_.host->RequestFlush(environment_.carrier.stream);
-}
-
 void BatchStream::OnWritable() {
   is_full_ = false;
   Flush();
 }
 
 void BatchStream::Flush() {
-  is_flush_requested_ = false;
   while (!is_full_ && (owes_message_ || !turns_.empty())) {
     google::protobuf::Arena arena;
     auto* const response = google::protobuf::Arena::CreateMessage<api::BatchResponse>(&arena);

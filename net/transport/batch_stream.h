@@ -50,13 +50,14 @@ class BatchStream final : public CallHandler {
     Host& operator=(const Host&) = delete;
     virtual ~Host() = default;
 
-    [[nodiscard]] virtual bool IsDraining() const = 0;
+    // Returns whether the stream should end, because the connection drains or needs its place.
+    [[nodiscard]] virtual bool MustGiveWay() const = 0;
     [[nodiscard]] virtual bool HasRoomForCall() const = 0;
     // Returns the deadline, at which the host finishes the call if it is still open.
     [[nodiscard]] virtual uint64_t SetTimeout(StreamId call, uint64_t timeout_us) = 0;
     virtual void OnMergedCallFailed(const Status& failure) = 0;
-    // The host calls Flush before it next produces output.
-    virtual void RequestFlush(StreamId carrier) = 0;
+    // The host calls Flush whenever it produces output, and this makes it do that soon.
+    virtual void RequestFlush() = 0;
     // Unlike ServerCall::Write, this does not wait for other streams, as a unary reply would not.
     [[nodiscard]] virtual WriteResult SendBatch(StreamId carrier, Payload message) = 0;
   };
@@ -91,7 +92,6 @@ class BatchStream final : public CallHandler {
 
   // Sends the replies that have queued up, and ends the stream if it closes and owes none.
   void Flush();
-  void FlushSoon();
 
  private:
   static constexpr int kNumberBits = 32;
@@ -134,7 +134,6 @@ class BatchStream final : public CallHandler {
   // skipped.
   Ring<uint64_t> turns_;
   bool owes_message_ = false;
-  bool is_flush_requested_ = false;
   bool is_full_ = false;
   bool is_half_closed_ = false;
 };

@@ -141,9 +141,8 @@ WriteResult GrpcServerSession::SendBatch(StreamId carrier, Payload message) {
   return SendMessage(carrier, Find(carrier), std::move(message), true);
 }
 
-void GrpcServerSession::RequestFlush(StreamId carrier) {
-  unflushed_.push_back(carrier);
-  Touch();
+void GrpcServerSession::RequestFlush() {
+  if (!std::exchange(batches_need_flush_, true)) Touch();
 }
 
 void GrpcServerSession::OnMergedCallFailed(const Status& failure) {

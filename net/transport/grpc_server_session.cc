@@ -24,6 +24,8 @@ constexpr uint64_t kRefusalPauseUsMax = 100'000;
 constexpr size_t kIdleHandlerBytes = 3 * 1024;
 // Estimates the memory of a running merged call in the transport.
 constexpr size_t kMergedCallBytes = 256;
+// Each stream of merged calls has buffers of its own. A client needs two, and a proxy more.
+constexpr size_t kBatchStreamsMax = 16;
 
 Status TooManyIncomplete() {
   return WithDetails(ResourceExhausted("too many requests on this connection are incomplete"),
@@ -56,13 +58,13 @@ void GrpcServerSession::Receive(std::string_view bytes, uint64_t now_us) {
 
 void GrpcServerSession::Produce(OutputQueue* out) {
   driving_ = true;
-  for (const StreamId stream : std::exchange(unflushed_, {})) {
-    if (const Call* call = Find(stream)) call->batch->Flush();
-  }
+  batches_need_flush_ = false;
+  // A stream may remove itself.
+  for (size_t i = batches_.size(); i > 0; --i) batches_[i - 1]->Flush();
   http2_.Produce(out);
   EndDrive();
   // A handler that has got room for its output may have caused the end of a merged call.
-  if (!unflushed_.empty()) Touch();
+  if (batches_need_flush_) Touch();
 }
 
 void GrpcServerSession::OnTime(uint64_t now_us) {
@@ -90,11 +92,9 @@ uint64_t GrpcServerSession::ReadsAgainUs() const {
 }
 
 void GrpcServerSession::StartDrain(uint64_t now_us) {
-  if (std::exchange(is_draining_, true)) return;
+  is_draining_ = true;
   http2_.StartDrain(now_us);
-  for (const StreamId stream : calls_.Streams()) {
-    if (BatchStream* batch = Find(stream)->batch) batch->FlushSoon();
-  }
+  RequestFlush();
   Touch();
 }
 
@@ -208,10 +208,10 @@ Status GrpcServerSession::ParseRequestHeaders(StreamId stream, const Metadata& f
       encoding == "gzip" &&
       AcceptsEncoding(fields.Find("grpc-accept-encoding").value_or("gzip"), "gzip");
   const bool is_batch = path == kBatchPath;
-  // A few compressed bytes could start thousands of calls. The stream also must not take the only
-  // place of a single call.
-  if (is_batch && (encoding != "identity" || options_.http2.streams_max < 2))
-    return Unimplemented("merged calls need two streams and no compression; send single calls");
+  // A few compressed bytes could start thousands of calls.
+  if (is_batch && encoding != "identity") return Unimplemented("merged calls cannot be compressed");
+  if (is_batch && (MustGiveWay() || batches_.size() >= kBatchStreamsMax))
+    return Unimplemented("this connection has no room for merged calls; send single calls");
   const size_t bytes_max = is_batch ? kBatchBytesMax : options_.message_bytes_max.bytes();
   call->reader =
       MessageReader({.message_bytes_max = bytes_max,
@@ -248,7 +248,7 @@ std::unique_ptr<CallHandler> GrpcServerSession::MakeHandler(StreamId stream, Cal
                                                              .counts = options_.counts,
                                                              .carrier = {id_, stream}},
                                     context);
-  call->batch = batch.get();
+  call->batch = batches_.emplace_back(batch.get());
   return batch;
 }
 
@@ -431,6 +431,7 @@ void GrpcServerSession::Abort(StreamId stream, const Status& status) {
 
 void GrpcServerSession::Forget(StreamId stream, Code code) {
   std::unique_ptr<Call> call = calls_.Remove(stream);
+  if (call->batch != nullptr) std::erase(batches_, call->batch);
   CountRefusal(code);
   if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
   if (calls_.empty()) deadlines_ = decltype(deadlines_)();

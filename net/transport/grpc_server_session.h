@@ -161,11 +161,13 @@ class GrpcServerSession final : public Session,
   void OnGoAway() override {}
 
   // ---- BatchStream::Host ----
-  [[nodiscard]] bool IsDraining() const override { return is_draining_; }
+  [[nodiscard]] bool MustGiveWay() const override {
+    return is_draining_ || calls_.size() >= options_.http2.streams_max;
+  }
   [[nodiscard]] bool HasRoomForCall() const override;
   [[nodiscard]] uint64_t SetTimeout(StreamId call, uint64_t timeout_us) override;
   void OnMergedCallFailed(const Status& failure) override;
-  void RequestFlush(StreamId carrier) override;
+  void RequestFlush() override;
   [[nodiscard]] WriteResult SendBatch(StreamId carrier, Payload message) override;
 
   // Fills `call` from the request's headers, and returns an error if they are invalid.
@@ -232,8 +234,8 @@ class GrpcServerSession final : public Session,
   size_t headers_bytes_ = 0;
   size_t handlers_bytes_ = 0;
   BatchStream::Totals merged_;
-  // Streams of merged calls that may have something to send.
-  std::vector<StreamId> unflushed_;
+  std::vector<BatchStream*> batches_;  // calls_ owns them
+  bool batches_need_flush_ = false;
   // Complete unary requests that have not begun. Requests that were cancelled meanwhile are
   // skipped.
   Ring<StreamId> waiting_;

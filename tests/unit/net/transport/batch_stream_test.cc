@@ -37,6 +37,7 @@ class BatchStreamTest : public GrpcServerSessionTest {
     Open(options);
     std::vector<Metadata::Field> fields = frames::GrpcRequest(kBatchPath);
     fields.push_back({"x-proxy", "stream"});
+    fields.push_back({"traceparent", "stream"});
     session_->Receive(frames::Headers(1, fields) + (reads ? OpenWindows({1}) : ""), kNowUs);
   }
 
@@ -128,12 +129,14 @@ TEST_F(BatchStreamTest, RepliesThatHaveQueuedUpShareAMessage) {
 
 TEST_F(BatchStreamTest, EachCallHasItsOwnMetadataAfterThatOfTheStream) {
   OpenBatch();
-  Add("Hold")->set_metadata("token:a:b\nx-proxy:call\n");
+  Add("Hold")->set_metadata("token:a:b\nx-proxy:call\ntraceparent:call\n");
   Add("Hold");
   Send();
   EXPECT_EQ(held_.at(0).metadata.Find("token"), "a:b");
   EXPECT_EQ(held_[0].metadata.Find("x-proxy"), "stream");
+  EXPECT_EQ(held_[0].metadata.Find("traceparent"), "call");
   EXPECT_EQ(held_.at(1).metadata.Find("token"), std::nullopt);
+  EXPECT_EQ(held_[1].metadata.Find("traceparent"), std::nullopt);
 }
 
 TEST_F(BatchStreamTest, MergedAndSingleCallsShareTheirConnectionsId) {
@@ -206,6 +209,22 @@ TEST_F(BatchStreamTest, ReturnedAndCancelledCallsCountAsWaste) {
   batch_.add_cancelled(1);
   Send();
   EXPECT_EQ(session_->wasteful_frames(), before + 2);
+}
+
+TEST_F(BatchStreamTest, NeverKeepsTheLastPlaceOfItsConnection) {
+  OpenBatch({.http2 = {.streams_max = 2}});
+  (void)SendRequest(frames::Unary(3, "/a.B/Hold", ""));
+  EXPECT_EQ(answers_[1].Status(), "0 ");
+  EXPECT_THAT(SendRequest(frames::Headers(5, frames::GrpcRequest(kBatchPath)), 5).Status(),
+              testing::StartsWith("12 "));
+}
+
+TEST_F(BatchStreamTest, AConnectionHasAtMostSixteenStreams) {
+  for (uint32_t stream = 1; stream <= 33; stream += 2) {
+    const Answer answer =
+        SendRequest(frames::Headers(stream, frames::GrpcRequest(kBatchPath)), stream);
+    EXPECT_EQ(answer.ended, stream == 33);
+  }
 }
 
 TEST_F(BatchStreamTest, RefusesACompressedStream) {

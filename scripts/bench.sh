@@ -21,11 +21,13 @@ These compare Keel with PostgreSQL:
                 and reads from Go and Python. As root, also with little memory and a slow disk.
 
 These measure Keel alone:
+  --many        Up to 4,000 callers of one Go client, with merged and with single calls. It needs Go.
   --costs       Another user's latency beside the most expensive request of each method.
   --backup      With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
                 the rates and the memory of backups and restores. It needs micromamba.
-  --large       30 million keys of orders on a member with 2 GiB: everyday calls, a restart, a new
-                member, and a snapshot that is saved and restored. It needs root.
+  --large       100 million keys of orders on a member with 4 GiB: everyday calls, a restart, a new
+                member, and a snapshot that is saved and restored; with --leases, also many leases
+                that are renewed and then expire. It needs root.
   --feed        The feed's lag under the shop's load; the export, import and copy of a million rows;
                 and the disk while old orders are retired. It needs Go.
 HELP
@@ -42,7 +44,7 @@ command_bench() {
   local -a programs=(keeld) packages=()
   case "${name}" in
     apps) programs+=(slow-syncs) ;;
-    aged | costs | shop) ;;
+    aged | costs | many | shop) ;;
     shop_long) programs+=(slow-reads) ;;
     restart | data | scenarios) programs+=(data-load) ;;
     partitions)

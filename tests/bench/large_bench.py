@@ -316,10 +316,13 @@ def snapshot(shop):
              f"--initial-advertise-peer-urls={restored.peer_url}"]
     print_figures("keelctl snapshot restore: s, CPU s, and peak MiB", *shop.keelctl("snapshot", "restore", path, *flags, runner=restored.runner)[1:])
     restored.joined = {"initial-cluster": alone}
-    shop.member = restored
     start(restored)
     shop.check_keys(restored, orders)
     print_usage(restored)
+    # The next section uses this member. Its snapshot lacks the later orders, and may have a claim or a lock that was held just then.
+    shop.member, shop.orders = restored, orders
+    with shop.connect() as client:
+        client.write(delete(**prefix(keys)) for keys in (b"claims/", b"lock/"))
 
 
 def expiry(shop):

@@ -108,7 +108,7 @@ def test_the_large_store_has_all_its_figures():
 
 @pytest.mark.slow
 def test_the_leases_of_the_large_store_expire():
-    assert "from the first expired lease to the last" in bench_large_store("--lease-ttl=8 --only expiry")
+    assert "from the first expired lease to the last" in bench_large_store("--lease-ttl=8 --only snapshot expiry")
 
 
 def test_the_scenarios_have_all_their_figures(steady_leader):

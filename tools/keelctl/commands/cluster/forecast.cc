@@ -17,7 +17,8 @@ constexpr double kWriteAmplification = 8;
 constexpr double kMemoryFixedBytes = 40.0 * 1024 * 1024;
 // The buffers grow with the data up to their limits.
 constexpr double kMemoryCacheBytesMax = 96.0 * 1024 * 1024;
-// Measured with 30 million keys on 2 GiB. With more memory, the caches take more.
+// Measured with 30 million keys on 2 GiB, and with 100 million on 4 GiB. With more memory, the
+// caches take more.
 constexpr double kMemoryBytesPerKey = 12;
 constexpr double kMessageOverheadBytes = 64;
 

@@ -101,10 +101,16 @@ def test_changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             return stack.enter_context(LiveConfig(client, keys)), stack.enter_context(Resolver(client, "orders"))
 
         followers = for_each(drivers, follow)
+        # A resolver may list the keys once more after its start, so only the second change proves that it watches them.
+        early = ["10.0.0.8:80", "10.0.0.9:80"]
+        for count, address in enumerate(early, 1):
+            announce(gateway, "orders", address)
+            for _, resolver in followers.values():
+                resolver.await_addresses(A, *early[:count])
         began = time.monotonic()
         with cluster.losing_replies():
             keys.apply(TWO)
-            gateway.commit({f"services/orders/{A}": None})
+            gateway.commit({f"services/orders/{address}": None for address in (A, *early)})
             announce(gateway, "orders", B)
             gateway.put("other", "1")
             gateway.compact(gateway.put("other", "2"))

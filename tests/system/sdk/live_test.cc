@@ -190,10 +190,11 @@ TEST_F(Live, AWatchFromACompactedRevisionFails) {
   const Result<PutResult> last = kv.Put("a", "2");
   ASSERT_TRUE(last.ok());
   ASSERT_TRUE(kv.Compact({.revision = last->header.revision}).ok());
-  // A member that has not applied the compaction yet still sends the old events.
+  // A member that has not applied the compaction yet still sends the old events, or names the
+  // compaction of an earlier test.
   Status failure;
   Revision compacted;
-  while (failure.ok()) {
+  while (failure.ok() || (!compacted.IsNone() && compacted < last->header.revision)) {
     Watcher watcher(client_.WithPrefix(prefix_), {.range = KeyRange::All(), .start = Revision(1)});
     failure = watcher.Next().status();
     compacted = watcher.compact_revision();

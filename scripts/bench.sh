@@ -21,7 +21,7 @@ These compare Keel with PostgreSQL:
                 and reads from Go and Python. As root, also with little memory and a slow disk.
 
 These measure Keel alone:
-  --many        Up to 4,000 callers of one client in Go, C++ or Java, with merged and with single calls.
+  --many        Up to 4,000 callers of one client in Go, C++ or Java, with merged and single calls.
   --costs       Another user's latency beside the most expensive request of each method.
   --backup      With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
                 the rates and the memory of backups and restores. It needs micromamba.

@@ -66,7 +66,8 @@ def a_stale_survivor(a, b, c):
     wait_until_archived(b)
     revision = revision_of(b)
     destroy(b, c)
-    a.run("systemctl start --no-block keeld")
+    # A member that cannot start has no process while systemd waits for its next try.
+    a.run("chmod 600 /etc/keel/ca/ca.key; if systemctl start keeld; then false; fi; chmod 640 /etc/keel/ca/ca.key")
     a.run("keelctl restore --replace >said 2>&1 & until grep -qs watching said; do kill -0 $!; sleep 0.2; done; kill $!; wait $! || true")
     wait_for("an interrupted restore starts the member again", lambda: "event=started" in a.run(
         "journalctl -o cat _PID=$(systemctl show keeld --property=MainPID --value)"), 120)

@@ -117,9 +117,9 @@ class Host {
   // Starts keeld, and waits.
   Status Start(Until until = Until::kItServes);
   Status Stop() { return service_->Stop(); }
-  [[nodiscard]] bool IsRunning() { return is_set_up() && service_->IsRunning(); }
+  [[nodiscard]] bool IsMeantToRun() { return is_set_up() && service_->IsMeantToRun(); }
   // Starts keeld after a failed command, and does not wait.
-  void StartAgain() { (void)service_->Start(); }
+  Status StartAgain() { return service_->Start(); }
   // Calls this member as root. Requires that Start() has succeeded.
   [[nodiscard]] Calls& calls() const { return *calls_; }
   // Returns the lines that say how to use the member.

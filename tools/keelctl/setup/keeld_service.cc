@@ -45,6 +45,11 @@ class SystemdService final : public KeeldService {
   bool IsRunning() override {
     return RunToEnd("systemctl show keeld --property=Job,MainPID | grep -q '=[1-9]'").ok();
   }
+  // One query reads both properties, because the service can change between two.
+  bool IsMeantToRun() override {
+    return RunToEnd("systemctl show keeld --property=Job,ActiveState | grep -Eq '=([1-9]|activ)'")
+        .ok();
+  }
   [[nodiscard]] std::string LogCommand() const override {
     return "journalctl -u keeld -o cat -n 30";
   }

@@ -25,6 +25,8 @@ class KeeldService {
   virtual Status Stop() = 0;
   // Is true from Start() until keeld exits.
   [[nodiscard]] virtual bool IsRunning() = 0;
+  // Is also true while keeld has failed, and the service will start it again.
+  [[nodiscard]] virtual bool IsMeantToRun() { return IsRunning(); }
   // Returns the shell command that prints the end of the log.
   [[nodiscard]] virtual std::string LogCommand() const = 0;
 };

@@ -118,9 +118,11 @@ class HostRestore {
     KEEL_ASSIGN_OR_RETURN(RestoreSite site, SiteOf(*host_));
     KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context_));
     if (!is_drill_) KEEL_RETURN_IF_ERROR(Evidence(context_, site, keys).CheckMayStop());
-    const bool was_running = host_->IsRunning();
+    const bool was_meant_to_run = host_->IsMeantToRun();
     const Status made = StopAndRestore(std::move(site), keys);
-    if (!made.ok() && was_running) host_->StartAgain();
+    if (made.ok() || !was_meant_to_run) return made;
+    if (const Status started = host_->StartAgain(); !started.ok())
+      context_.terminal().Note("warning: the member is stopped: " + std::string(started.message()));
     return made;
   }
 

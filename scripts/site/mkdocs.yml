@@ -105,6 +105,7 @@ nav:
       - Reference of the API: SERVICES
   - Design:
       - Architecture: docs/design/architecture.md
+      - Design decisions: docs/design/decisions.md
       - The Raft core: raft/README.md
       - Setting up a cluster: docs/design/cluster_setup.md
       - Recovery: docs/design/recovery.md

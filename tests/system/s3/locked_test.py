@@ -1,4 +1,4 @@
-"""Runs the steps of docs/guides/backup.md for a locked bucket whose objects an attacker has hidden."""
+"""Runs the steps of docs/reference/recovery.md for a locked bucket whose objects an attacker has hidden."""
 
 import base64
 import hashlib
@@ -28,7 +28,7 @@ def next_second():
 
 
 @pytest.mark.cluster(nodes=1, archives=False, starts=False, extra=QUICK)
-def test_the_guide_brings_back_an_archive_that_an_attacker_has_hidden(cluster):
+def test_the_documented_steps_bring_back_an_archive_that_an_attacker_has_hidden(cluster):
     store, archive, key_flag = cluster.store, f"s3://{LOCKED}/keel", encrypt(cluster)
     key_file, copy = key_flag.partition("=")[2], cluster.directory / "recovered"
     # Debian's tools come before any others of these names.
@@ -52,6 +52,6 @@ def test_the_guide_brings_back_an_archive_that_an_attacker_has_hidden(cluster):
         error = cluster.fails("restore", archive, f"--key-file={key_file}", "--dry-run")
         assert "has no archive" in error or "has no manifest" in error, error
 
-    run_blocks(shell_blocks("docs/guides/backup.md", __file__), ["lock", "markers", "copy", "judge"],
+    run_blocks(shell_blocks("docs/reference/recovery.md", __file__), ["lock", "markers", "copy", "judge"],
                environment, cluster.directory, {"markers": attack})
     assert cluster.restore_beside(key_flag, "--drop-encryption", source=copy) == 30, "restored writes"

@@ -34,6 +34,9 @@ class ConfigHistory {
   bool TruncateFrom(Index from);
   void CompactTo(Index index);
 
+  // `base` is the position after which the log begins.
+  void CheckInvariants(const Position& base) const;
+
  private:
   friend class Inspector;
 

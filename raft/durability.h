@@ -46,6 +46,9 @@ class Durability {
     return IsIdle() ? 0 : now - std::min(now, OldestIssuedAt());
   }
 
+  // The arguments are the core's vote and the end of its log.
+  void CheckInvariants(const Vote& vote, Index last) const;
+
  private:
   friend class Inspector;
 

@@ -61,6 +61,8 @@ class Log {
   [[nodiscard]] Index cached_from() const { return cached_from_; }
   [[nodiscard]] size_t term_run_count() const { return runs_.size(); }
 
+  void CheckInvariants() const;
+
  private:
   friend class Inspector;
 

@@ -13,6 +13,8 @@
 
 namespace keel::raft {
 
+struct Progress;
+
 // Appends that were sent but not yet acknowledged, oldest first.
 class Inflight {
  public:
@@ -23,6 +25,8 @@ class Inflight {
 
   [[nodiscard]] size_t messages() const { return sent_.size(); }
   [[nodiscard]] size_t bytes() const { return bytes_; }
+
+  void CheckInvariants(const Progress& owner) const;
 
  private:
   friend class Inspector;
@@ -232,6 +236,8 @@ struct Progress {
   void NoteRestart(BootId boot);
   // Forgets the peer's acknowledgements. `last` is the end of the leader's log.
   void BeginRepair(Index last);
+
+  void CheckInvariants() const;
 };
 
 }  // namespace keel::raft

@@ -7,7 +7,7 @@
 //
 // The implementation is sorted by subject: raft.cc (events, terms, durability), apply.cc,
 // election.cc, follower.cc, leader.cc, replication.cc, members.cc, reads.cc, transfer.cc,
-// fitness.cc, rebuild.cc. raft/README.md explains them all.
+// fitness.cc, rebuild.cc, invariants.cc. raft/README.md explains them all.
 #pragma once
 
 #include <compare>
@@ -83,6 +83,9 @@ class Raft {
   // Returns the metadata of a snapshot that covers exactly the entries up to `index`. Requires that
   // the log's base <= index <= applied().
   [[nodiscard]] SnapshotMeta MetaAt(Index index) const;
+
+  // Aborts if the fields contradict each other. Tests call it between two steps.
+  void CheckInvariants() const;
 
  private:
   friend class Inspector;  // tests/support/raft/inspector.cc compares the states of cores
@@ -255,6 +258,12 @@ class Raft {
   void AdvanceRebuild(Progress& peer);
   void OfferRebuild(Progress& peer, const SnapshotMeta& meta);
   [[nodiscard]] Index CommitFor(const Progress& peer) const;
+
+  // ---- invariants.cc ----
+  void CheckStorageInvariants() const;
+  void CheckApplyInvariants() const;
+  void CheckRoleInvariants() const;
+  void CheckLeaderInvariants() const;
 
   const Options options_;
   TraceWriter trace_;

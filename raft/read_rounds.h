@@ -36,6 +36,9 @@ class ReadRounds {
   [[nodiscard]] size_t read_count() const { return read_count_; }
   [[nodiscard]] bool HasRoundInFlight() const { return !in_flight_.empty(); }
 
+  // The arguments are the leader's newest broadcast and its commit index.
+  void CheckInvariants(uint64_t round, Index commit) const;
+
  private:
   friend class Inspector;
 

@@ -57,6 +57,8 @@ void Driver::AddInput(Instant now, Event event) {
 const Output& Driver::StepCore() {
   core_->Step(inputs_, out_);
   checker_->OnStep(*core_, out_);
+  // A broken invariant aborts, which would hide the report of a violation.
+  if (checker_->IsClean()) core_->CheckInvariants();
   inputs_.clear();
   return out_;
 }

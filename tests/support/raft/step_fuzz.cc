@@ -232,6 +232,7 @@ class World {
     for (Event& event : events) inputs.push_back({now_, std::move(event)});
     const Index base_before = core_->log().base().index;
     core_->Step(inputs, out_);
+    core_->CheckInvariants();
     CheckOutput();
     CheckState();
     Remember();

@@ -18,7 +18,7 @@ const CHANGES = {
   addUser: () => form(t('Add a user'), t('Add'), [nameField(), passwordField()], (user) => call('auth/user/add', user)),
   addRole: () => form(t('Add a role'), t('Add'), nameField(), (role) => call('auth/role/add', role)),
   setPassword: (name) => form(t('New password for {name}', { name }), t('Save'),
-    [h('p', t('This ends all logins of the user.')), passwordField()], ({ password }) => call('auth/user/changepw', { name, password })),
+    [h('p', t('This logs the user out everywhere.')), passwordField()], ({ password }) => call('auth/user/changepw', { name, password })),
   grantRole: (user, roles) => form(t('Give {name} a role', { name: user }), t('Add'),
     field(t('Role'), select('role', roles.map((role) => [role, role]))), ({ role }) => call('auth/user/grant', { user, role })),
   revokeRole: (name, role) => confirmDanger(t('Remove {name}?', { name: role }),

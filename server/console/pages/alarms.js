@@ -21,8 +21,8 @@ function* raisedAlarms() {
         t('Members clear this alarm when they have space. Clear it yourself only if it stays.'),
       ],
     } : {
-      level: 'bad', alarm, title: t('CORRUPT: the data of the members differ'),
-      effect: t('Writes fail until you choose the right state.'),
+      level: 'bad', alarm, title: t('CORRUPT: the members have different data'),
+      effect: t('Writes fail until you find the members with the correct data and clear the alarm.'),
       steps: [
         t('Compare the members with `keelctl endpoint hashkv`, and save a snapshot of each.'),
         t('Replace the wrong members with `keelctl member replace`, or restore a backup.'),
@@ -37,7 +37,7 @@ function* problemsOfMember(member) {
   const fromLeader = linkBetween(cluster.leader, member);
   if (!member.hasStarted) {
     yield { level: 'warn', page: 'overview', title: t('A new member has not started'), effect: member.peerUrls.join(' '),
-      steps: [t('Start it with the command from its details, or remove it.')] };
+      steps: [t('Start it with the command shown under Details, or remove it.')] };
   } else if (!member.isUp) {
     yield { level: member.votes ? 'bad' : 'warn', title: t('{name} is unreachable', { name }),
       effect: t('The cluster works as long as more than half of its voters are up.'),
@@ -48,8 +48,8 @@ function* problemsOfMember(member) {
       ] };
   } else if (fromLeader?.gets_snapshot || number(fromLeader?.lag) > LAG_WARNING_ENTRIES) {
     yield { level: 'warn', title: t('{name} is behind', { name }),
-      effect: t('It lacks {count} entries, so its clients wait.', { count: formatCount(fromLeader.lag) }),
-      steps: [t('After a start, wait until it has caught up. Otherwise check its disk sync time, its CPU and its network.')] };
+      effect: t('It is {count} log entries behind, so its clients have to wait.', { count: formatCount(fromLeader.lag) }),
+      steps: [t('If it has just started, wait until it catches up. Otherwise check its disk sync time, its CPU and its network.')] };
   }
   if (!report) return;
   if (report.is_damaged) {
@@ -64,7 +64,7 @@ function* problemsOfMember(member) {
   }
   if (number(member.history.samples.at(-1)?.data_bytes) > QUOTA_WARNING_SHARE * report.quota_bytes) {
     yield { level: 'warn', title: t('{name} is near its quota', { name }),
-      effect: t('At the quota, history is compacted, and then writes fail.'),
+      effect: t('At the quota, Keel compacts the history. If that frees too little space, writes fail.'),
       steps: [t('Delete keys that you do not need. `keelctl tree` shows the largest prefixes.')] };
   }
   const steps = [t('Look for `event=archive_failed` in the log of {name}: it says what to change.', { name })];
@@ -72,7 +72,8 @@ function* problemsOfMember(member) {
     yield { level: 'bad', page: 'backups', title: t('The archive is failing or behind'), steps,
       effect: t('The newest writes have no backup.') };
   } else if (report.archive?.is_unwritable) {
-    yield { level: 'warn', title: t('{name} cannot write the archive', { name }), effect: t('Nothing is archived while it leads.'), steps };
+    yield { level: 'warn', title: t('{name} cannot write the archive', { name }),
+      effect: t('Nothing is backed up while this member is the leader.'), steps };
   }
 }
 
@@ -84,7 +85,7 @@ function* problemsOfRehearsals() {
       steps: [t('Save a snapshot now.'), t('Run `keelctl archive verify`, and look for `event=rehearsal_failed` in the logs.')] };
   } else if (state === 'overdue') {
     yield { level: 'warn', page: 'backups', title: t('A restore rehearsal is overdue'),
-      effect: t('Nothing proves that the archive can be restored.'),
+      effect: t('No recent test restore shows that the backups work.'),
       steps: [t('Look for `event=rehearsal_skipped` in the logs. A rehearsal needs disk space and memory for a copy of the data.')] };
   }
 }
@@ -95,7 +96,7 @@ function* brokenLinks() {
     for (const b of up.slice(at + 1)) {
       if (linkBetween(a, b)?.is_open || linkBetween(b, a)?.is_open) continue;
       yield { level: 'warn', title: t('{a} and {b} are not connected', { a: a.name, b: b.name }),
-        effect: t('If one of them leads, the other gets no writes.'),
+        effect: t('If one of them is the leader, it cannot replicate writes to the other.'),
         steps: [t('Check the network, the firewall and the certificates between them. Their logs say why.')] };
     }
   }
@@ -106,7 +107,7 @@ function* problemsOfCluster() {
     yield { level: 'bad', title: t('No leader'), effect: t('Writes and up-to-date reads fail here. Other members may have a leader.'),
       steps: [
         t('Start the members that are down, and check the network between them.'),
-        t('Only if most voters are lost for good, run `keelctl restore --dry-run` on a surviving host.'),
+        t('If a majority of the voters is permanently lost, run `keelctl restore --dry-run` on a surviving host.'),
       ] };
   }
   if (cluster.is_standby) {

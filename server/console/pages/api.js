@@ -46,11 +46,11 @@ const EXPLANATIONS = [
   [['NoRelease'], t('The release has ended.')],
   [['ReleaseDamaged'], t('The release is damaged, so instances ignore it. Abort it.')],
   [['ReleaseOutdated'], t('The promoted keys have changed since the release began. Abort it, and start again.')],
-  [['ReleaseExists'], t('A release of this prefix, or of one around or within it, is in progress. End it first.')],
+  [['ReleaseExists'], t('A release of this prefix, or of an overlapping one, is in progress. Promote or abort it first.')],
   [['TemporaryConfigKey'], t('Keys under this prefix have a lease or TTL, so it cannot be released.')],
   [['EmptyConfig'], t('A config needs at least one key.')],
   [['ReleaseNotWider'], t('These instances already get the candidate.')],
-  [['ReleaseNotAdopted'], t('Not all chosen instances are known to run the candidate. Wait, abort, or go on anyway.')],
+  [['ReleaseNotAdopted'], t('Some chosen instances may not run the candidate yet. Wait, abort, or continue anyway.')],
 ];
 
 // Returns a message of the server in the page's words and language. The second argument is a

@@ -95,7 +95,7 @@ function drawSidebar() {
 function drawBanner() {
   const others = cluster.members.filter((member) => !member.isSelf && member.consoleUrl);
   const links = others.length > 0 && [' ', t('Other consoles:'), others.map((each) => [' ', h('a', { href: each.consoleUrl }, each.name)])];
-  const stale = cluster.header && t('The page is not up to date, and keeps trying.');
+  const stale = cluster.header && t('This page is out of date, and is trying to reconnect.');
   if (cluster.error) patch(banner, note('bad', cluster.error.message, ' ', stale, links));
   else patch(banner, !cluster.leader && note('bad', t('This member has no leader. Writes fail, and keys may be out of date.'), links));
   main.classList.toggle('stale', cluster.error !== null);

@@ -42,13 +42,13 @@ function restoreCard({ directory }) {
   const flags = (time) => command(`${start}${quoteForShell(directory)}${time ? ` --${to}=${time}` : ''}`);
   const shown = h('div', flags());
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => fill(shown, flags(new Date(moment.value).toJSON())) });
-  return card(t('Restore a moment'), null, h('div.body',
+  return card(t('Point-in-time recovery'), null, h('div.body',
     h('p', cluster.has_own_ca
-      ? t('Stop all members, run this command on one host, and let the others join. For a few keys, use their history instead.')
-      : t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
-    !cluster.has_own_ca && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
-    h('p', t('You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.')),
-    field(t('Moment, in your time zone'), moment), shown));
+      ? t('Stop all members, run this command on one host, and let the others join. For only a few keys, use Undo instead.')
+      : t('Stop all members, move their data directories away, and start them with these flags. For only a few keys, use Undo instead.')),
+    !cluster.has_own_ca && h('p', t('Give all members the same --initial-cluster, and leave out --initial-cluster-state.')),
+    h('p', t('You can restore to any time within the setting archive-retention. For earlier times, only daily snapshots are kept.')),
+    field(t('Restore to this time (in your time zone)'), moment), shown));
 }
 
 function snapshotCard(signal) {
@@ -87,20 +87,21 @@ function snapshotCard(signal) {
 
 function drawArchive(archive) {
   if (!archive.directory) {
-    const hint = t('After keelctl settings set archive ADDRESS, you can restore any moment.');
+    const hint = t('To turn on continuous backups and point-in-time recovery, run keelctl settings set archive ADDRESS.');
     return h('section.card', empty('archive', t('There is no archive'), hint));
   }
   const toRow = (base) => ({ cells: [timeOf(base), formatCount(base.revision), formatBytes(base.size_bytes)] });
   return [
     archiveTiles(archive),
-    archive.gaps && note('warn', t('The archive has gaps, whose moments cannot be restored. keelctl archive status lists them.')),
+    archive.gaps && note('warn', t('The archive has gaps. You cannot restore to a time in a gap. keelctl archive status lists them.')),
     archive.bases && card(t('Full snapshots'), h('small.mono', archive.directory),
       table([t('Time'), t('Revision'), t('Size')], archive.bases.toReversed().map(toRow))),
   ];
 }
 
 export function backupsPage(root, _, signal) {
-  const title = heading(t('Backups'), t('The archive receives every write. A snapshot is one file with the whole state.'));
+  const title = heading(t('Backups'),
+    t('The archive is a continuous backup of every write. A snapshot is a one-time backup in a single file.'));
   if (!cluster.is_root) return fill(root, title, needsRoot());
   const content = h('div.stack');
   const restore = h('div.stack');

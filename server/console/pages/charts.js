@@ -12,7 +12,7 @@ const formatPercent = (cores) => `${formatRate(cores * 100)}%`;
 const CHARTS = [
   { title: t('Writes per second'), field: 'writes_per_s', format: formatRate, total: highest, least: 10 },
   { title: t('Reads per second'), field: 'reads_per_s', format: formatRate, total: sum, least: 10 },
-  { title: t('Request time, p99'), field: 'request_p99_us', format: formatMicros, total: highest, least: 1000 },
+  { title: t('Request latency, p99'), field: 'request_p99_us', format: formatMicros, total: highest, least: 1000 },
   { title: t('Disk sync, p99'), field: 'sync_p99_us', format: formatMicros, total: highest, least: 1000 },
   { title: t('Events per second'), field: 'events_per_s', format: formatRate, total: sum, least: 10 },
   { title: t('CPU'), field: 'cpu_cores', format: formatPercent, total: highest, least: 0.1 },

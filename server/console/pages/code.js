@@ -81,7 +81,7 @@ export function valueEditor(name, bytes, onChange) {
   const size = formatBytes(bytes.length);
   const escapes = checkbox(t('Write bytes as \\xNN'), { checked: usesEscapes, disabled: isLarge, onchange: switchEscapes });
   const element = h('div.field', h('div.split', h('span', t('Value')), language), box,
-    isLarge && h('p', t('The value has {size}, which is too large to edit here. Replace it with a file.', { size })),
+    isLarge && h('p', t('The value is too large to edit here ({size}). Upload a file to replace it.', { size })),
     h('div.split', escapes, format), h('label.check', t('Or use a file:'), file));
   return { element, read };
 }

@@ -57,7 +57,8 @@ export async function editKey(name, kv) {
   };
   const content = [
     released && note('warn',
-      t('{name} has a release. Its instances will not get this change, so abort it first.', { name: escapeBytes(released) })),
+      t('A release of {name} is in progress, and its instances will not get this change. Abort the release first.',
+        { name: escapeBytes(released) })),
     keyInput && field(t('Key'), keyInput),
     h('div.sides', value.element, h('div', h('h3', t('Changes')), changes)),
     h('div.sides', noteField(), ttlField(kv)),
@@ -86,7 +87,7 @@ export function addToCounter(key) {
 export async function deleteKey(key, kv) {
   const submit = ({ note }) => writeOrFail([{ key, revision: kv.mod_revision, value: null }], note);
   const title = t('Delete {name}?', { name: escapeBytes(key) });
-  const content = [h('p', t('You can undo this for as long as the history has it.')), noteField()];
+  const content = [h('p', t('You can undo this until the history is compacted.')), noteField()];
   const isDeleted = await confirmDanger(title, content, t('Delete'), submit);
   if (isDeleted) toast(t('Deleted.'));
   return isDeleted;

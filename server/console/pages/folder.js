@@ -12,7 +12,7 @@ async function deleteFolder(folder) {
   const { header, count, kvs = [] } = await call('kv/range', { ...encodeRange(range), keys_only: true, limit: NAMES_SHOWN_MAX });
   if (kvs.length === 0) throw new Error(t('No keys here'));
   const content = [
-    h('p', t('You can undo this for as long as the history has it.')),
+    h('p', t('You can undo this until the history is compacted.')),
     h('strong', t('Keys to delete: {count}', { count: formatCount(count) })),
     h('div.diff', h('pre.code', { tabindex: 0 }, kvs.map(({ key }) => h('del', escapeBytes(fromBase64(key))))),
       count > kvs.length && h('p.cut', t('and {count} more', { count: formatCount(count - kvs.length) }))),
@@ -32,10 +32,10 @@ async function deleteFolder(folder) {
 function keepHistory(folder, kept) {
   const days = kept ? number(kept.for_ms) / DAY_MS : 365;
   const content = [
-    h('p', t('A change stays beyond compactions for as long as either limit covers it. With 0 in both, the folder is no longer kept.')),
+    h('p', t('Compaction keeps every change that is within either limit. Set both to 0 to stop keeping the history of this folder.')),
     field(t('Days'), input({ name: 'days', type: 'number', min: 0, max: 36_500, step: 'any', value: days })),
     field(t('Newest versions'), input({ name: 'versions', type: 'number', min: 0, value: number(kept?.versions) })),
-    kept && note('warn', t('Lower limits delete old changes for good.')),
+    kept && note('warn', t('Lowering a limit permanently deletes older changes.')),
   ];
   const submit = (form) =>
     call('history/keep', { prefix: btoa(folder), for_ms: Math.ceil(form.days * DAY_MS), versions: number(form.versions) });

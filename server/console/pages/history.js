@@ -53,7 +53,7 @@ async function planUndo({ key, before, after }) {
   if (expires_at_ms && number(expires_at_ms) <= number((await call('keel/txn')).time_ms)) return skip(t('Its old TTL has run out.'));
   const current = (await call('kv/range', { key })).kvs?.[0];
   if (fromBase64(key).startsWith(COUNTERS) && number(fromBase64(before?.value)) < number(fromBase64(current?.value))) {
-    return skip(t('The counter of a table never goes back, so that no number is given twice.'));
+    return skip(t('The ID counter of a table is never rolled back, so that no ID is used twice.'));
   }
   const isChangedSince = current?.mod_revision !== after?.mod_revision;
   const interferesWithLease = before ? lease && lease !== current?.lease : current?.lease;
@@ -76,7 +76,7 @@ async function undo(range, revision) {
       : t('The undo is a new revision, which watchers see and which you can undo too. It makes these changes:')),
     plans.map(({ preview }) => preview),
     unchanged.length < writes.length && checkbox(t('Overwrite the later changes'), { name: 'overwrite', required: unchanged.length === 0 }),
-    writes.some(({ interferesWithLease }) => interferesWithLease) && checkbox(t('Change the keys with leases'), { required: true }),
+    writes.some(({ interferesWithLease }) => interferesWithLease) && checkbox(t('Also change keys that have a lease'), { required: true }),
     writes.length > 0 && noteField(),
   ];
   const submit = writes.length > 0 && ((form) => writeOrFail(form.overwrite ? writes : unchanged, form.note));

@@ -98,9 +98,9 @@ class KeyList {
   }
 
   describeEmpty() {
-    if (readableRanges(this.place.folder).length === 0) return empty('lock', t('Your roles may not read these keys'));
+    if (readableRanges(this.place.folder).length === 0) return empty('lock', t('You have no permission to read these keys'));
     if (this.place.find) return empty('search', t('No key matches'));
-    return empty('folder', t('No keys here'), t('A slash in the name of a key makes a folder.'));
+    return empty('folder', t('No keys here'), t('Keys are grouped into folders at each slash in their names.'));
   }
 }
 
@@ -124,7 +124,7 @@ function describeKey(place, kv, onChange) {
   const back = h('a.back', { href: linkTo({ ...place, key: '' }), 'aria-label': t('Back') }, icon('back'));
   return h('section.card.key',
     h('header', back, h('h2.mono', escapeBytes(key)), h('div.actions', actions)),
-    disabled && note('neutral', t('Your roles may read this key, but not change it.')),
+    disabled && note('neutral', t('You have read-only access to this key.')),
     !kv && empty('key', t('This key does not exist'), t('If it was deleted, you can undo that in its history.')),
     kv && facts(
       [t('Size'), formatBytes(value.length)],
@@ -233,7 +233,7 @@ export function keysPage(root, parameters, signal) {
   const search = input({ type: 'search', placeholder: t('Find a key'), 'aria-label': t('Find a key'), oninput });
   const searchBox = h('div.search', icon('search'), search, h('kbd', '/'));
   const create = button(t('New key'), createKey, { kind: 'primary', symbol: 'plus', disabled: true });
-  fill(root, heading(t('Keys'), t('Read and change keys, see who changed them, and undo it.'), create),
+  fill(root, heading(t('Keys'), t('Read and edit keys, see who changed them, and undo changes.'), create),
     h('div.browser', h('section.card.list', { onkeydown: moveFocus }, searchBox, path, list.element), detail));
 
   // Without a leader the roles cannot be read; the permissions from the last visit then apply.

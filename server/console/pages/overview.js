@@ -25,7 +25,7 @@ function tiles() {
   const up = t('{up} of {all} voters are up', { up: voters.filter((member) => member.isUp).length, all: voters.length });
   const size = formatBytes(cluster.self?.history.samples.at(-1)?.data_bytes);
   const oldest = Math.max(1, number(cluster.compact_revision));
-  const former = cluster.leader && cluster.formerLeader ? ` · ${t('{name} led before', { name: cluster.formerLeader.name })}` : '';
+  const former = cluster.leader && cluster.formerLeader ? ` · ${t('previously {name}', { name: cluster.formerLeader.name })}` : '';
   return h('div.tiles',
     tile(t('State'), health, problem?.title ?? up),
     tile(t('Leader'), cluster.leader?.name ?? t('none'), t('term {term}', { term: formatCount(cluster.header.raft_term) }) + former),
@@ -99,7 +99,8 @@ function memberMap() {
   return h('figure.map',
     h('svg', { viewBox: '0 0 360 280', role: 'img', 'aria-label': t('Map of the members') },
       links.map(({ line }) => line), links.map(({ label }) => label), places.map(mapMember)),
-    h('figcaption', t('As {name} sees it. Rings show disk usage, and red lines broken links.', { name: cluster.self?.name })));
+    h('figcaption', t('This is the view from {name}.', { name: cluster.self?.name }), ' ',
+      t('Each ring shows disk usage. Each line shows the round-trip time, and turns red if the link is down.')));
 }
 
 // ---- the list ----
@@ -155,7 +156,7 @@ function showMember(member) {
       member.consoleUrl && [t('Console'), h('a.mono', { href: member.consoleUrl }, member.consoleUrl)],
       ...(report ? [
         [t('Version'), report.version],
-        [t('Up for'), formatSeconds((number(member.history.samples.at(-1)?.time_ms) - number(report.started_ms)) / 1000)],
+        [t('Uptime'), formatSeconds((number(member.history.samples.at(-1)?.time_ms) - number(report.started_ms)) / 1000)],
         [t('Applied index'), formatCount(report.applied_index)],
         [t('Quota'), report.quota_bytes ? formatBytes(report.quota_bytes) : t('none')],
       ] : [])),

@@ -37,7 +37,7 @@ function summaryCard(state, act) {
       h('a.button.quiet', { href: link('keys', { folder: escapeBytes(prefix) }) }, t('Keys and history')),
       act('start', t('Start a release'), askToStart, { isBlocked: config?.release }))),
     state.isPartial &&
-      note('neutral', t('Your roles may not read all of the keys, the release and the reports, so something may be missing.')),
+      note('neutral', t('This page may be incomplete, because you cannot read some keys, the release, or the instance reports.')),
     facts(
       [t('Promoted version'), versionText(config?.keys ? config.version : '')],
       [t('Keys'), config ? formatCount(config.keys) : '–'],
@@ -74,7 +74,7 @@ function releaseCard({ release, objections }, act, showChanges) {
     facts(
       [t('Candidate'), versionText(release.version ?? '')],
       [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
-      adoption && [t('Chosen instances that run it'),
+      adoption && [t('Chosen instances on the candidate'),
         t('{left} of {all}', { left: formatCount(adoption.running), all: formatCount(adoption.chosen) })],
       release.releaser && [t('Started by'), printable(release.releaser)],
       release.note && [t('Note'), printable(release.note, 1024)]),

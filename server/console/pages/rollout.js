@@ -72,8 +72,8 @@ const toRelease = (json) =>
 const OBJECTIONS = {
   REJECTED: (count) => t('Instances that have rejected the candidate: {count}', { count }),
   STOPPED: (count) => t('Chosen instances that have stopped, or have restarted in the last 30 seconds: {count}', { count }),
-  WAITING: (count) => t('Chosen instances that have not reported it yet: {count}', { count }),
-  NEEDS_RESTART: (count) => t('Chosen instances that can run it only after a restart: {count}', { count }),
+  WAITING: (count) => t('Chosen instances that have not reported the candidate yet: {count}', { count }),
+  NEEDS_RESTART: (count) => t('Chosen instances that need a restart to run the candidate: {count}', { count }),
   STARTING: (count) => t('Chosen instances that have started in the last 30 seconds: {count}', { count }),
   UNHEALTHY: (count) => t('Chosen instances that have become unhealthy with the candidate: {count}', { count }),
 };

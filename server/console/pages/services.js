@@ -27,7 +27,7 @@ function showService(parent, name, signal) {
   const folder = `${SERVICES}${name}/`;
   const ranges = readableRanges(folder);
   const [problem, summary] = [h('div.stack'), h('div')];
-  const list = instanceTable([t('Address'), t('Weight'), t('Share of the calls'), t('Labels')]);
+  const list = instanceTable([t('Address'), t('Weight'), t('Share of requests'), t('Labels')]);
   const load = (known) => Promise.all(ranges.map((range, at) => readAll(range, { known: known?.[at], signal })));
   const draw = (parts) => {
     const parsed = parts.flatMap(({ kvs }) => [...kvs.keys()].sort().map((key) => instanceOf(kvs.get(key))));
@@ -38,14 +38,15 @@ function showService(parent, name, signal) {
     patch(summary, h('section.card.key',
       h('header', h('h2.mono', escapeBytes(name)), h('div.actions',
         h('a.button.quiet', { href: link('keys', { folder: escapeBytes(folder) }) }, t('Keys and history')))),
-      skipped > 0 && note('warn', t('Keys that are skipped because they describe no instance: {count}', { count: formatCount(skipped) })),
-      instances.length > 0 && total === 0 && note('warn', t('All instances have the weight 0, so callers pick none.')),
+      skipped > 0 && note('warn', t('Keys skipped because they are not valid registrations: {count}', { count: formatCount(skipped) })),
+      instances.length > 0 && total === 0 && note('warn', t('All instances have weight 0, so none of them gets requests.')),
       instances.length > 0 ? facts([t('Instances'), formatCount(instances.length)], [t('Total weight'), formatCount(total)])
-        : ranges.length > 0 ? empty('service', t('No instance is registered')) : empty('lock', t('Your roles may not read these keys'))));
+        : ranges.length > 0 ? empty('service', t('No instance is registered'))
+          : empty('lock', t('You have no permission to read these keys'))));
     list.show(instances, ({ address, weight, labels, isPermanent }) => [
       [h('span.mono', printable(address)), isPermanent && h('small', t('It has no lease, so it stays if its process dies.'))],
       formatCount(weight),
-      weight > 0 ? [meter(weight / total), h('small', `${formatRate(100 * weight / total)}%`)] : badge(t('Never picked')),
+      weight > 0 ? [meter(weight / total), h('small', `${formatRate(100 * weight / total)}%`)] : badge(t('Gets no requests')),
       labelChips(labels),
     ]);
   };
@@ -56,9 +57,10 @@ function showService(parent, name, signal) {
 export const servicesPage = (root, parameters, signal) => listPage(root, parameters, signal, {
   page: 'services',
   symbol: 'service',
-  header: heading(t('Services'), t('The instances that have registered, for as long as they run.')),
+  header: heading(t('Services'), t('Service discovery: the instances that are registered right now.')),
   searchLabel: t('Find a service'),
-  nothing: [t('No services'), t('Programs register with a client library, under services/. You see those that your roles may read.')],
+  nothing: [t('No services'),
+    t('Programs register under services/ through a client library. This page shows only the services that you may read.')],
   list: () => listServices(signal),
   open: showService,
 });

@@ -10,10 +10,10 @@ const STAGES = {
   queue: { colour: 'series-3', label: t('Queue'), advice: t('Check the CPU load of the member.') },
   leader: { colour: 'series-4', label: t('Waiting for a leader'),
     advice: t('An election was running. Look for restarts and network faults.') },
-  commit: { colour: 'series-0', label: t('Commit'), advice: t('Check the disk sync times and the round trips.') },
-  index: { colour: 'series-5', label: t('Confirming a read'), advice: t('Check the round trips to the leader.') },
+  commit: { colour: 'series-0', label: t('Commit'), advice: t('Check the disk sync times and the network latency between the members.') },
+  index: { colour: 'series-5', label: t('Confirming a read'), advice: t('Check the network latency to the leader.') },
   apply: { colour: 'series-1', label: t('Apply'), advice: t('Look for large transactions, or a member that is behind.') },
-  read: { colour: 'series-2', label: t('Reading'), advice: t('Give large ranges a limit.') },
+  read: { colour: 'series-2', label: t('Reading'), advice: t('Set a limit on large range reads, and fetch them page by page.') },
   answer: { colour: 'series-6', label: t('Reply'), advice: t('Check the CPU load of the member.') },
 };
 
@@ -51,6 +51,6 @@ async function drawRequests(signal) {
 
 export function slowPage(root, _, signal) {
   const content = h('div', !cluster.is_root && needsRoot());
-  fill(root, heading(t('Slow requests'), t('The last ones of each member, and where they spent their time.')), content);
+  fill(root, heading(t('Slow requests'), t('The latest slow requests of each member, and where they spent their time.')), content);
   if (cluster.is_root) onCluster(signal, () => show(content, () => drawRequests(signal), signal));
 }

@@ -35,7 +35,8 @@ function refuse(reason) {
 function targetFields(prefix, suggested) {
   const read = () => {
     const pairs = labels.value.split(',').map((each) => each.trim()).filter(Boolean).map((each) => LABEL.exec(each)?.slice(1));
-    refuse((pairs.includes(undefined) || new Map(pairs).size < pairs.length) && t('Write the labels as zone=a, tier=web, each name once.'));
+    refuse((pairs.includes(undefined) || new Map(pairs).size < pairs.length)
+      && t('Write the labels as zone=a, tier=web, and use each name only once.'));
     return { percent: Number(percent.value), labels: pairs.map(([name, value]) => ({ name, value })) };
   };
   const reach = h('div', { role: 'status' });
@@ -43,7 +44,7 @@ function targetFields(prefix, suggested) {
     if (!percent.validity.valid) return null;
     const config = await describe(prefix, read());
     const counts = { count: formatCount(config.chosen_with_target), all: formatCount(config.instances) };
-    return h('p', t('Then {count} of {all} instances get the candidate.', counts));
+    return h('p', t('After this step, {count} of {all} instances get the candidate.', counts));
   });
   const percent = input({ type: 'number', min: 1, max: 100, value: suggested, required: true, oninput: count });
   const labels = input({ placeholder: 'zone=a, tier=web', oninput: count });
@@ -121,7 +122,7 @@ function objectionFields(config) {
   let shown;
   const draw = ({ objections }) => {
     shown = objections.map(({ kind }) => kind);
-    fill(element, objections.map(({ text }) => note('warn', text)), shown.length > 0 && checkbox(t('Go on anyway'), { name: 'force' }));
+    fill(element, objections.map(({ text }) => note('warn', text)), shown.length > 0 && checkbox(t('Continue anyway'), { name: 'force' }));
   };
   const submit = (form, step, fields) => takeStep(config, step, { ...fields, overruled: form.force ? shown : [] }).catch(async (error) => {
     await describe(config.prefix).then(draw, () => {});

@@ -77,7 +77,7 @@ function deadLetterTable(queue, rows, onChange) {
   if (rows.length === 0) return empty('check', t('No dead letters'));
   const retry = async (id) => {
     await call('keel/txn', { success: [{ request_settle: { queue, number: id, action: 'RETRY' } }] });
-    toast(t('Task {name} is due again.', { name: id }));
+    toast(t('Task {name} is back in the queue.', { name: id }));
     await onChange();
   };
   const toRow = ({ key, id, idLink, fields }) => ({ id, cells: [
@@ -169,9 +169,9 @@ async function listTables(signal) {
 export const tablesPage = (root, parameters, signal) => listPage(root, parameters, signal, {
   page: 'tables',
   symbol: 'table',
-  header: heading(t('Tables and queues'), t('Rows with their indexes, and tasks for workers.')),
+  header: heading(t('Tables and queues'), t('Look up rows by an index, and inspect the tasks of a queue.')),
   searchLabel: t('Find a table or a queue'),
-  nothing: [t('No tables or queues'), t('Programs create them, and so does keelctl. You see those that your roles may read.')],
+  nothing: [t('No tables or queues'), t('Create them in your program or with keelctl. This page shows only those that you may read.')],
   list: () => listTables(signal),
   open: showTable,
 });

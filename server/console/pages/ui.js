@@ -155,7 +155,8 @@ export function download(name, parts) {
 
 export const input = (attributes) => h('input', { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', ...attributes });
 export const field = (label, control, hint) => h('div.field', h('label', h('span', label), control), hint && h('small', hint));
-export const noteField = () => field(t('Note'), input({ name: 'note', placeholder: t('Why? The history shows this.') }));
+export const noteField = () =>
+  field(t('Note'), input({ name: 'note', placeholder: t('The reason for the change, shown in the history.') }));
 export const checkbox = (label, attributes) => h('label.check', h('input', { type: 'checkbox', ...attributes }), label);
 export const select = (name, options) => h('select', { name }, options.map(([value, label]) => h('option', { value }, label)));
 

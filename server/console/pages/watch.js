@@ -32,7 +32,7 @@ async function follow(feed, ranges, signal) {
       for await (const message of stream('watch', requests, signal)) {
         const at = number(message.watch_id) - 1;
         if (message.canceled) {
-          const problem = message.compact_revision ? t('The changes that were missed are compacted.')
+          const problem = message.compact_revision ? t('The watch has missed changes that are now compacted.')
             : explain(message.cancel_reason ?? '', message.cancel_details);
           return Object.assign(feed, { state: 'ended', problem });
         }
@@ -83,7 +83,7 @@ export function watchPage(root, parameters, signal) {
     await loadPermissions().catch(() => {});
     const ranges = readableRanges(started.prefix);
     if (ranges.length > 0) follow(started, ranges, watching);
-    else Object.assign(started, { state: 'ended', problem: t('Your roles may not read these keys') });
+    else Object.assign(started, { state: 'ended', problem: t('You have no permission to read these keys') });
   };
   const onsubmit = (event) => {
     event.preventDefault();

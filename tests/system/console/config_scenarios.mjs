@@ -121,9 +121,9 @@ const config = {
     await register('10.0.0.3:80', { Weight: 0 }, ID);
     await register('10.0.0.4:80', { Labels: { zone: { href: 'x' } } }, ID);
     await other.put('services/orders/junk', 'null', ID);
-    await page.see('describe no instance: 2');
+    await page.see('are not valid registrations: 2');
     await page.see('75%', page.row(`zone=${ATTACK_SHOWN}`));
-    await page.see('Never picked', page.row('10.0.0.3:80'));
+    await page.see('Gets no requests', page.row('10.0.0.3:80'));
     assert.equal(await page.locator('img:not(.logo)').count(), 0);
     // The number of keys stays the same.
     await other.call('kv/txn', { success: [
@@ -183,7 +183,7 @@ const config = {
     await bob.click('Widen');
     await bob.type('Percent', '2');
     await bob.type('Only with these labels', 'zone=b');
-    await refused(bob, 'Widen', 'Not all chosen instances');
+    await refused(bob, 'Widen', 'Some chosen instances may not');
     await report('shop/', first, { version: head.version });
     await refused(bob, 'Widen', 'These instances already get the candidate.');
     await bob.type('Percent', '20');
@@ -197,10 +197,10 @@ const config = {
     await bob.click('Promote');
     await bob.see('6432', bob.dialog.locator('ins'));
     await report('shop/', [first[0]], { version: head.base, rejected: { version: head.version, reason: ATTACK } });
-    await refused(bob, 'Promote', 'Not all chosen instances');
+    await refused(bob, 'Promote', 'Some chosen instances may not');
     await bob.see(ATTACK_SHOWN, bob.locator('.rejections'));
     assert.deepEqual(await readConfig('shop/'), before);
-    await bob.getByLabel('Go on anyway').check();
+    await bob.getByLabel('Continue anyway').check();
     await bob.confirm('Promote');
     assert.deepEqual(await Promise.all(['shop/', '__keel/candidates/shop/'].map(readConfig)), [after, {}]);
     const [changed, ended] = await Promise.all(['shop/mode', '__keel/releases/shop/'].map(newestChange));
@@ -215,7 +215,7 @@ const config = {
     await page.edit('81');
     for (const prefix of ['web/', 'web/eu/west/']) {
       await other.put(`__keel/releases/${prefix}`, '{}');
-      await refused(page, 'Start', 'or of one around or within it, is in progress');
+      await refused(page, 'Start', 'or of an overlapping one, is in progress');
       await other.delete(`__keel/releases/${prefix}`);
     }
     await other.put('web/eu/spare', 'y');
@@ -268,10 +268,10 @@ const config = {
     await report('db/', [0], { version: versionOf({ url: 'new' }), needs_restart: ['spring.datasource.url'] });
     await page.see('Needs a restart', page.row('spring.datasource.url'));
     await page.click('Promote');
-    await page.see('can run it only after a restart: 1', page.dialog);
-    await refused(page, 'Promote', 'Not all chosen instances');
+    await page.see('need a restart to run the candidate: 1', page.dialog);
+    await refused(page, 'Promote', 'Some chosen instances may not');
     // To overrule one kind of objection is not to overrule the next.
-    await page.getByLabel('Go on anyway').check();
+    await page.getByLabel('Continue anyway').check();
     await other.delete('__keel/instances/db/@1');
     await report('db/', [1], { version: versionOf({ url: 'new' }) });
     await page.click('Promote', page.dialog);
@@ -294,7 +294,7 @@ const config = {
     await page.see('Unhealthy', page.locator('.summary'));
     await page.click('Promote');
     await page.see('have become unhealthy with the candidate: 1', page.dialog);
-    await refused(page, 'Promote', 'Not all chosen instances');
+    await refused(page, 'Promote', 'Some chosen instances may not');
     await report('ill/', [2], { version });
     await page.confirm('Promote');
     assert.deepEqual(await readConfig('ill/'), { url: 'new' });

@@ -198,7 +198,7 @@ const withoutLogin = {
     const tile = (label) => page.locator('.tile').filter({ hasText: label });
     await page.see(/\d\d:\d\d:\d\d/, tile('Restorable up to'));
     await page.see(/^Passed$/, tile('Restore rehearsal'));
-    await page.type('Moment, in your time zone', '2026-11-21T12:00:01');
+    await page.type('Restore to this time (in your time zone)', '2026-11-21T12:00:01');
     await page.see(/--restore-from=\S+archive --restore-to-time=2026-11-2\dT\d\d:\d\d:01/);
   },
 
@@ -324,7 +324,7 @@ const withLogin = {
       await preview(revision);
       await page.see('This key belongs to a lease.', page.dialog);
       assert.equal(await page.dialog.locator('form').evaluate((form) => form.checkValidity()), false);
-      await page.getByLabel('Change the keys with leases').check();
+      await page.getByLabel('Also change keys that have a lease').check();
       await page.confirm('Undo');
       return other.call('kv/range', { key: base64('locks/a') });
     };
@@ -470,7 +470,7 @@ const withLogin = {
     await page.go('keys?key=secrets/token');
     await page.see('Your roles do not allow this.');
     await page.go('keys?key=app/colour');
-    await page.see('Your roles may read this key, but not change it.');
+    await page.see('You have read-only access to this key.');
     for (const name of ['New key', 'Edit', 'Delete', 'Undo']) assert.ok(await page.button(name).isDisabled(), name);
     // The server refuses it too.
     await page.button('Undo').evaluate((button) => button.onclick() && null);
@@ -523,7 +523,7 @@ const withPartitions = {
     await ask('lead', 'n3');
     await page.see(/^Leader$/, page.row('n3'));
     await ask('sandbox', 'freeze', 'n3');
-    await page.see('n3 led before');
+    await page.see('previously n3');
     await page.see('Unreachable', page.row('n3'));
     await seeLinks(WORKS, 'broken', 'broken');
     await ask('sandbox', 'heal');

@@ -45,7 +45,7 @@ const tables = {
     await transact(insert('{"user":"eve","total":1}'));
     const page = await open('keys');
     await page.click('Undo', page.locator('.history li').filter({ hasText: 'orders/00000000000000000027' }));
-    await page.see('The counter of a table never goes back', page.dialog);
+    await page.see('The ID counter of a table is never rolled back', page.dialog);
     await page.confirm('Undo');
     assert.equal(await other.get('__keel/counters/orders'), '27');
     const { rows, problems } = await other.call('keel/tables/verify', { name: 'orders' });

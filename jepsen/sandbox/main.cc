@@ -43,14 +43,14 @@ DEFINE_string(time, "10m", "TIME: the duration of the random schedule");
 DEFINE_string(interval, "10s",
               "TIME: the mean length of a random fault, and of the pause after it; an outage lasts "
               "four times as long");
-DEFINE_uint64(seed, 0, "N: repeat the random schedule that has printed this seed");
+DEFINE_uint64(seed, 0, "N: repeat a random schedule, by the seed that it printed");
 DEFINE_string(faults, "",
               "LIST: the faults that random or explore may use, such as cut,freeze or pause");
-DEFINE_string(setup, "", "COMMAND: stores what the explored program needs");
+DEFINE_string(setup, "", "COMMAND: stores the data that PROGRAM needs, before each run");
 DEFINE_string(check, "", "COMMAND: exits with 0 if the data and the outside effects are right");
-DEFINE_string(rival, "", "COMMAND: another client that wants the same data");
-DEFINE_string(drive, "", "COMMAND: sends requests to an explored program that never exits");
-DEFINE_string(replay, "", "RUN: explore only the run that a finding has named");
+DEFINE_string(rival, "", "COMMAND: a second client that competes with PROGRAM for the same data");
+DEFINE_string(drive, "", "COMMAND: sends requests to PROGRAM, if that is a server and never exits");
+DEFINE_string(replay, "", "RUN: repeat one run, by the name that explore has reported");
 DEFINE_uint64(jobs, 0, "N: explore with this many runs at once; the default is one for each core");
 DEFINE_bool(real_time, false, "let each explored run wait for the real timeouts and TTLs");
 DEFINE_string(max_wait, "2m", "TIME: the longest outage or pause in an explored run");
@@ -78,17 +78,17 @@ struct CommandEntry {
 constexpr std::array<CommandEntry, 16> kCommands = {{
     {"explore", "--check COMMAND -- PROGRAM...", 0, kAnyNumber,
      "setup,check,rival,drive,replay,faults,jobs,real-time,max-wait,fixture,server",
-     "Run PROGRAM with each fault at each of its calls, and report failed checks."},
+     "Rerun PROGRAM with each fault at each of its calls, and report failed checks."},
     {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,dir,server",
      "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
-    {"stop", "", 0, 0, "", "Stop the members and delete their data, except in --dir."},
+    {"stop", "", 0, 0, "", "Stop the members, and delete their data unless it is in --dir."},
     {"status", "", 0, 0, "json", "Show the members, their roles and the faults."},
     {"endpoints", "", 0, 0, "", "Print the addresses for clients."},
     {"leader", "", 0, 0, "", "Wait for a leader that reaches a majority, and print its name."},
     {"cut", "A [B]", 1, 2, "clients,one-way",
      "Cut the links between A and B, or between A and the other members."},
     {"split", "[GROUP...]", 0, kAnyNumber, "",
-     "Let members talk only within groups; by default the leader's is a minority."},
+     "Partition the network into groups; by default the leader is in the minority."},
     {"bridge", "MEMBER", 1, 1, "", "Split the other members into halves that both reach MEMBER."},
     {"delay", "TIME [A [B]]", 1, 3, "clients,one-way",
      "Delay all links between members, or those of A, by 50ms or 20ms-70ms."},
@@ -99,7 +99,7 @@ constexpr std::array<CommandEntry, 16> kCommands = {{
     {"kill", "MEMBERS", 1, kAnyNumber, "",
      "Kill processes with SIGKILL. Their ports refuse connections."},
     {"restart", "MEMBERS [-- FLAGS]", 1, kAnyNumber, "",
-     "Stop members cleanly, and start them with their data. They keep FLAGS."},
+     "Restart members cleanly with their data. FLAGS stay for later restarts."},
     {"heal", "[MEMBERS]", 0, kAnyNumber, "",
      "End all faults, or those of MEMBERS, and wait until the cluster serves."},
     {"random", "", 0, 0, "time,interval,seed,faults",
@@ -121,13 +121,15 @@ std::string MakeHelp(const std::string& program) {
     text += row + std::string(command.help) + "\n";
   }
   return text +
-         "\nexplore gives each command KEELCTL_ENDPOINTS and ETCDCTL_ENDPOINTS, an empty "
+         "\n"
+         "explore gives each command KEELCTL_ENDPOINTS and ETCDCTL_ENDPOINTS, an empty "
          "KEEL_RUN_DIR for its\n"
          "files, and a free KEEL_RUN_PORT for a server. docs/reference/explore.md lists its "
-         "faults.\n"
-         "\nMembers are n1, n2, ..., leader, follower or all, or a list such as n1,n2. A and B can "
+         "faults.\n\n"
+         "Members are n1, n2, ..., leader, follower or all, or a list such as n1,n2. A and B can "
          "also be\n"
-         "clients. Faults add up until heal, and each command returns when it is in effect.\n\n" +
+         "clients. Faults accumulate until you run heal. A command returns once its fault is in "
+         "effect.\n\n" +
          flags::Describe(__FILE__) +
          "\nExit codes: 0 success, 1 failure, 2 invalid command line, 3 no sandbox runs, 130 "
          "interrupted.\nexplore exits with 1 if a check fails, and with 2 if it cannot explore "

@@ -207,7 +207,7 @@ def test_any_moment_can_be_restored(cluster):
         kill_all(cluster)
         text = succeeds("archive", "verify", cluster.archive)
         assert "complete and consistent" in text and "gap" not in text, text
-        assert " 1 bases" not in text, f"there must be several bases: {text}"
+        assert " 1 full snapshots" not in text, f"there must be several bases: {text}"
         print(f"  {len(writer.writes)} writes\n  " + "\n  ".join(text.splitlines()[1:]), flush=True)
         check_points(cluster, model, writer, 50, 2)
     finally:
@@ -309,7 +309,7 @@ def test_a_lost_segment_is_followed_by_a_new_base(cluster):
     restore = ("restore", "--drill", cluster.archive, f"--data-dir={cluster.directory}/made", "--name=n1", f"--initial-cluster={cluster.initial}")
     assert "missing" in keelctl(*restore).stderr
     cluster.start()
-    wait_for("there is a new base", lambda: " 2 bases" in succeeds("archive", "status", cluster.archive), 120)
+    wait_for("there is a new base", lambda: " 2 full snapshots" in succeeds("archive", "status", cluster.archive), 120)
     assert member.metric("keel_archive_lost") == 1, "losses"
     assert "LOST: one or more of the segments between" in succeeds("archive", "status", cluster.archive)
     assert "Restored revision 4 " in succeeds(*restore)

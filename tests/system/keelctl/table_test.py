@@ -207,7 +207,7 @@ def test_create_waits_for_an_index_and_names_the_rows_that_fail_it(cluster):
 def test_drop_asks_first_and_keeps_the_rows(cluster):
     create_orders(cluster)
     assert "add --yes" in fails(cluster, "error", "table", "drop", "orders", stdin="")
-    assert "is no queue" in fails(cluster, "error", "queue", "drop", "orders", "--yes")
+    assert "is not a queue" in fails(cluster, "error", "queue", "drop", "orders", "--yes")
     assert "one index" in fails(cluster, "arguments", "table", "drop", "orders", "--index=", "--yes")
     run(cluster, "table", "drop", "orders", "--unique", "email", stdin="y\n")
     assert [index["fields"] for index in as_json(cluster, "table", "list")[0]["indexes"]] == [["user"], ["user", "total"]]

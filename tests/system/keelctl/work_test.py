@@ -209,7 +209,7 @@ def test_a_tree_counts_keys_bytes_and_writes(cluster):
         run(cluster, "put", f"tree/{number % 3}/{number}", "x" * 100)
     run(cluster, "put", "tree/2/2", "x" * 100)
     header, *rows = (line.split() for line in run(cluster, "tree", "tree/", "--depth=1").splitlines())
-    assert header == ["PREFIX", "KEYS", "BYTES", "PART", "LARGEST", "WRITES"]
+    assert header == ["PREFIX", "KEYS", "BYTES", "SHARE", "LARGEST", "WRITES"]
     assert "└── 2/ 10 1.1 kB 33% 109 B 11".split() in rows
 
 

@@ -26,7 +26,7 @@ def test_a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster
     install([first, second], "keeld-next")
     for command in (["status"], ["cluster", "upgrade", "--dry-run"]):
         shown = keelctl(cluster, *command).stdout
-        for part in (" on n3; keel 99.0.0 on n1, n2\n", "next step   n3 supports only version 1", "way back    open"):
+        for part in (" on n3; keel 99.0.0 on n1, n2\n", "next step   n3 supports only version 1", "rollback    possible"):
             assert part in shown, shown
     early = cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "put", "next/1", "new", endpoints=[first])
     assert "the cluster version is too old" in early.stderr, early
@@ -48,7 +48,7 @@ def test_a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster
     assert upgraded.returncode == 0 and "is now 2" in upgraded.stdout, upgraded
     expect_version(cluster, 2)
     assert json.loads(keelctl(cluster, "status", "-w", "json").stdout)["clusterVersion"] == 2
-    assert "way back    closed" in keelctl(cluster, "cluster", "upgrade", "--dry-run").stdout
+    assert "rollback    no longer possible" in keelctl(cluster, "cluster", "upgrade", "--dry-run").stdout
     assert "under way" not in keelctl(cluster, "status").stdout
     assert second.put("next/1", "new")
     start(first, "keeld")

@@ -210,7 +210,7 @@ def test_deleted_bases_raise_an_alarm_until_they_are_back(cluster):
     wait_for("the metric counts them", lambda: member.metric("keel_archive_lost") == 7, 120)
     await_log(member, "archive_objects_lost")
     assert "archive-lost" in cluster.findings()
-    wait_for("the status names them", lambda: cluster.succeeds("archive", "status", cluster.archive).count("LOST: the base") == 7)
+    wait_for("the status names them", lambda: cluster.succeeds("archive", "status", cluster.archive).count("LOST: the full snapshot") == 7)
     assert cluster.restore_beside() == cluster.load.acknowledged, "writes of the newest moment"
 
     for key, content in deleted.items():

@@ -209,7 +209,7 @@ def test_the_status_shows_the_window_and_the_cost_of_a_restore(cluster):
     assert backup["restoreSeconds"] > 0 and backup["restoreDiskBytes"] >= 1 << 20, backup
     assert archive["restoreDiskBytes"] >= 1 << 20 and archive["lastRevision"] == revision, archive
     cost = r"needs about \S+ ?\w+ and \S+ ?\w+ of disk"
-    assert re.search(rf"restorable to 20\S+Z .*\n +back to 20\S+Z +a restore {cost}", cluster.succeeds("status"))
+    assert re.search(rf"restorable to 20\S+Z .*\n +earliest 20\S+Z +a restore {cost}", cluster.succeeds("status"))
     assert re.search(cost, cluster.succeeds("archive", "status", cluster.archive))
     plan = cluster.succeeds("restore", cluster.archive, "--dry-run", "--data-dir=made", *UNUSED_MEMBER)
     assert f"the newest state, which is revision {revision}," in plan and re.search(cost, plan), plan

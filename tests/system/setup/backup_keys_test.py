@@ -135,7 +135,7 @@ def test_a_member_without_the_key_archives_nothing_until_it_gets_a_new_one(site)
     a.init()
     a.ctl("put", "meanwhile", SECRET)
     wait_for("the member says why", lambda: "lacks the current key of the backups" in a.log(), 120)
-    assert "lacks the key of the backups" in a.doctor() and set(archive.rglob("*")) == objects
+    assert "lacks the backup encryption key" in a.doctor() and set(archive.rglob("*")) == objects
     a.init(key)
     wait_for("the archive goes on", lambda: any(path.name.startswith("base-") for path in set(archive.rglob("*")) - objects), 120)
     assert "gap" not in keelctl("archive", "status", archive, key)

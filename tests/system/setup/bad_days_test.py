@@ -238,7 +238,7 @@ def test_no_text_of_the_cluster_becomes_a_flag_or_a_command(site):
             assert any("event=ready" in line for line in hostile.stderr)
             for words in ("role add root", "user add root --no-password", "user grant-role root root", "auth enable"):
                 a.ctl(*words.split())
-            site["d"].join(a.invite(), fails="no plain name or URL")
+            site["d"].join(a.invite(), fails="not a plain name or URL")
         finally:
             hostile.kill()
     assert not (site["d"].folder / "keeld.flags").exists()

@@ -31,7 +31,7 @@ def test_the_operator_must_say_what_the_restore_is(site):
     a, = site.start("a")
     a.ctl("snapshot", "save", site.folder / "saved")
     for words in ([], ["--drill", "--replace"]):
-        site["b"].restore(site.folder / "saved", *words, fails="say what this is")
+        site["b"].restore(site.folder / "saved", *words, fails="choose --replace")
     site["b"].restore("--drill", fails="a drill needs a backup")
     site["b"].restore("--replace", fails="there is nothing to restore")
     a.restore(site.folder / "saved", "--drill", fails="which a drill never touches")

@@ -118,10 +118,9 @@ ExitCode CommandContext::Fail(ExitCode code, std::string_view words, const Statu
 void CommandContext::ExplainError(const Status& failure) const {
   if (ErrorKindOf(failure) == ErrorKind::kCompacted) {
     terminal().Note(
-        "by default, keeld drops the older half of the history when it takes 256 MiB; "
+        "by default, keeld drops the older half of the history when it reaches 256 MiB; "
         "--auto-compaction-retention=0 keeps all of it, unless a disk or the quota is nearly full. "
-        "A watch also ends like this if its member "
-        "logs event=revision_too_large");
+        "A watch also ends like this if its member logs event=revision_too_large");
   } else if (NeverSent(failure) && !flags().IsSet("endpoints") &&
              endpoints() == std::vector<std::string>{"127.0.0.1:2379"} &&
              access(kHostProfile, F_OK) == 0) {

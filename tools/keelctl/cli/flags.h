@@ -38,9 +38,10 @@ inline constexpr size_t kNoteBytesMax = 1024;
 // The commands for backups and for the history have these flags.
 inline constexpr Flag kRecoveryKeyFlag = {
     "recovery-key", 0, FlagKind::kText, "",
-    "the file with the cluster's recovery key; a member's host can do without it"};
-inline constexpr Flag kKeyFileFlag = {"key-file", 0, FlagKind::kText, "",
-                                      "the key of the backups of a cluster with its own flags"};
+    "the file with the cluster's recovery key; not needed on a member's host"};
+inline constexpr Flag kKeyFileFlag = {
+    "key-file", 0, FlagKind::kText, "",
+    "the backup encryption key, for a cluster that was not set up with `cluster init`"};
 
 // All commands write times in these ways.
 inline constexpr std::string_view kDurationDetails =

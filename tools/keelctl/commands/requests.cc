@@ -15,7 +15,7 @@ constexpr std::array<Flag, 10> kGetFlags = {{
      "l: linearizable, the newest data; s: serializable, this member's data"},
     {"order", 0, FlagKind::kText, "", "ASCEND or DESCEND"},
     {"sort-by", 0, FlagKind::kText, "", "CREATE, KEY, MODIFY, VALUE or VERSION"},
-    {"limit", 0, FlagKind::kInteger, "0", "the most keys to return (0: all)"},
+    {"limit", 0, FlagKind::kInteger, "0", "the maximum number of keys to return (0: all)"},
     {"prefix", 0, FlagKind::kSwitch, "false", "use all keys that begin with the key"},
     {"from-key", 0, FlagKind::kSwitch, "false", "use the key and all greater keys"},
     {"rev", 0, FlagKind::kText, "0",

@@ -11,9 +11,9 @@
 namespace keel::ctl {
 
 static_assert(restore::kSkippedIdsDefault == 1'000'000);
-inline constexpr Flag kSkipIdsFlag = {
-    "skip-ids", 0, FlagKind::kInteger, "1000000",
-    "how many numbers each table skips, because lost writes may have taken them; 0 skips none"};
+inline constexpr Flag kSkipIdsFlag = {"skip-ids", 0, FlagKind::kInteger, "1000000",
+                                      "advance each table's auto-increment id by this much, "
+                                      "because lost writes may have used those ids"};
 inline constexpr Flag kDropEncryptionFlag = {
     "drop-encryption", 0, FlagKind::kSwitch, "false",
     "store the data in plain text, although the cluster has encryption at rest"};

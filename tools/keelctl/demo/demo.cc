@@ -395,7 +395,7 @@ ExitCode RunDemo(CommandContext& context) {
 }
 
 constexpr Flag kDemoFlags[] = {
-    {"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go to the prompt"}};
+    {"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go straight to the prompt"}};
 constexpr std::string_view kDemoDetails =
     "Starts three members on free ports of this machine, with the data of a small shop. The tour\n"
     "takes an order through a table and a queue, kills the leader, undoes a mistake and restores "

@@ -20,10 +20,11 @@
 namespace keel::ctl::feed {
 
 inline constexpr Flag kSchemaFlag = {"schema", 0, FlagKind::kText, "keel",
-                                     "the SQL schema, which belongs to this cluster alone"};
+                                     "the SQL schema; each cluster needs its own"};
 inline constexpr Flag kAcceptClusterFlag = {
     "accept-cluster", 0, FlagKind::kText, "",
-    "after a restore: the id that the refusal has printed; lost rows are then set aside"};
+    "after a restore: the cluster id from the error message; rows that Keel has lost go to "
+    "keel_set_aside"};
 
 // Checks --to and --schema.
 Status CheckSchemaFlags(const FlagValues& flags);

@@ -111,7 +111,7 @@ class SqlSink final : public Sink {
     database_.SetMeanwhile({});
     KEEL_RETURN_IF_ERROR(status);
     if (!set_aside_rows.empty()) {
-      terminal_.Note("Rows that the new cluster lacks or has otherwise, and that are now in " +
+      terminal_.Note("Rows that are missing or different in the new cluster, and that are now in " +
                      schema_.Describe("keel_set_aside") + ": " + set_aside_rows + ".");
     }
     position_ = step.to;

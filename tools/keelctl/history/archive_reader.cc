@@ -94,7 +94,8 @@ Status ArchiveHistory::Open() {
   KEEL_ASSIGN_OR_RETURN(const backup::Head head,
                         backup::ChooseHead(heads, *place, {.cluster = HexNumber(cluster_id)}));
   KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, keys_));
-  if (archive.catalogue().bases.empty()) return NotFound("the archive contains no base yet");
+  if (archive.catalogue().bases.empty())
+    return NotFound("the archive contains no full snapshot yet");
   follower_.emplace(
       restore::RestoreOptions{.files = &files_,
                               .clock = &clock_,

@@ -19,7 +19,7 @@ inline constexpr char kKeepHint[] =
 
 inline constexpr Flag kOlderArchiveFlag = {
     "archive", 0, FlagKind::kText, "",
-    "keeld's --archive, for moments before the kept history (or KEELCTL_ARCHIVE)"};
+    "the address of the archive, to read history that is already compacted (or KEELCTL_ARCHIVE)"};
 
 class HistoryAccess {
  public:

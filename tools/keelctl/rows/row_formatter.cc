@@ -55,7 +55,7 @@ Status RowFormatter::Survey(const mvccpb::KeyValue& row) {
   if (!fields.ok() || !IsUtf8(row.key()) || row.key().size() == options_.table.size() + 1) {
     return FailedPrecondition(
         "the key " + Quote(row.key()) + " cannot be written as a row, because " +
-        (fields.ok() ? "its id is no text" : std::string(fields.status().message())) +
+        (fields.ok() ? "its id is not text" : std::string(fields.status().message())) +
         ": correct it, or copy the plain keys with keelctl export");
   }
   const bool finds_columns = options_.format == RowFormat::kCsv && options_.fields.empty();

@@ -101,7 +101,7 @@ Result<std::string> ReadRecoveryKey(const std::string& path) {
   const std::string_view line = Trim(text);
   // Half of the digits must not pass for the 32 bytes of another key.
   if (auto key = ParseKey(line); key.has_value() && line.size() > kKeyBytes) return *std::move(key);
-  return InvalidArgument(path + " is no recovery key: want one line of 64 hexadecimal digits");
+  return InvalidArgument(path + " is not a recovery key: want one line of 64 hexadecimal digits");
 }
 
 Result<std::string> CreateRecoveryKey(const std::string& path) {

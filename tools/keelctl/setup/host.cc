@@ -60,8 +60,8 @@ Status CheckPlain(const Host::Cluster& cluster) {
   if (names.empty() && urls.empty()) return {};
   return FailedPrecondition("the cluster has sent " +
                             Quote(names.empty() ? urls.front() : names.front()) +
-                            ", which is no plain name or URL: find out who has set it, and correct "
-                            "or remove that member");
+                            ", which is not a plain name or URL: find out who has set it, and "
+                            "correct or remove that member");
 }
 
 // The metrics also answer without a majority, which an old member may never get again.

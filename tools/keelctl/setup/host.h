@@ -33,19 +33,19 @@ inline constexpr Flag kHostTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "10
                                           "how long to wait until the member serves"};
 inline constexpr Flag kHostFlags[] = {
     {"address", 0, FlagKind::kText, "",
-     "HOST or HOST:PORT, at which others reach this member; the port is 2379 by default"},
+     "the HOST[:PORT] at which others reach this member (default port: 2379)"},
     {"name", 0, FlagKind::kText, "",
-     "the member's name; by default that of this host, or of --dir"},
+     "the member's name (default: the host name, or the name of --dir)"},
     kHostDirFlag,
     {"peer-port", 0, FlagKind::kInteger, "0",
-     "the port for other members; by default the next one after the client port"},
+     "the port for traffic between members (default: the client port + 1)"},
     kHostListenFlag,
     kHostTimeoutFlag,
 };
 
 inline constexpr Flag kCertValidityFlag = {
     "cert-validity", 0, FlagKind::kDuration, "90d",
-    "how long the members' certificates last; they are renewed after a third of it"};
+    "the lifetime of the members' certificates; they are renewed after a third of it"};
 
 class Host {
  public:

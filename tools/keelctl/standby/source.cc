@@ -103,7 +103,7 @@ Status Source::CheckHistory(Calls& standby, Revision at) {
       for (mvccpb::KeyValue& key : *reply->mutable_kvs()) key.clear_expires_at_ms();
     }
     if (here.SerializeAsString() == there.SerializeAsString()) continue;
-    return OutOfRange("it has other data than the standby at revision " +
+    return OutOfRange("it has different data than the standby at revision " +
                       std::to_string(at.value()) + ", so it was restored or created anew");
   }
   return {};

@@ -118,7 +118,7 @@ const Registration kAuthCommands(
       kAuthEnableFlags},
      {"auth disable", "", "Disables authentication", RunAuthDisable},
      {"auth status", "", "Shows whether authentication is enabled", RunAuthStatus},
-     {"auth revoke-tokens", "", "Ends the login tokens of all users", RunAuthRevokeTokens}},
+     {"auth revoke-tokens", "", "Revokes the login tokens of all users", RunAuthRevokeTokens}},
     "Enable or disable authentication");
 
 }  // namespace

@@ -99,8 +99,9 @@ ExitCode RunCert(CommandContext& context) {
   }
   if (client.empty() || client == "ca" || client == "server" || client == "peer-ca" ||
       client == "peer" || client.find('/') != std::string::npos) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "--client " + Quote(client) + " is no name for a client and its files");
+    return context.Fail(
+        ExitCode::kBadArguments,
+        "--client " + Quote(client) + " is not a valid name for a client and its files");
   }
   // Running members reload their files, and certificates for localhost would lock out all clients.
   const bool includes_members = flags.IsSet("hosts") || (IsMissing(directory + "/server.pem") &&
@@ -137,7 +138,7 @@ constexpr std::string_view kCertDetails =
     "list all hosts. Members and clients notice new files without a restart.\n";
 
 const Registration kCertCommand(heading::kAuth, 10,
-                                {{"cert", "[options]", "Makes CAs and certificates for TLS",
+                                {{"cert", "[options]", "Creates CAs and certificates for TLS",
                                   RunCert, kCertDetails, kCertFlags}});
 
 }  // namespace

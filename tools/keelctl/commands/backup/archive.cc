@@ -27,7 +27,7 @@ Result<backup::Archive> OpenNamedArchive(const CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseNamedHead(context, keys));
   KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, keys));
   if (archive.catalogue().bases.empty())
-    return NotFound(archive.folder->address() + " contains no base yet");
+    return NotFound(archive.folder->address() + " contains no full snapshot yet");
   for (const std::string& warning : archive.warnings)
     context.terminal().Note("warning: " + warning);
   return archive;
@@ -42,11 +42,11 @@ std::string DescribeGap(const backup::Gap& gap) {
   const std::string first = std::to_string(gap.after.index.Next().value());
   if (!gap.until.has_value()) {
     return "gap: it begins at index " + first +
-           ", and there is no base after it yet; no moment after " +
+           ", and there is no full snapshot after it yet; no time after " +
            FormatTimestamp(gap.after.time_ms) + " can be restored";
   }
   return "gap: indexes " + first + " to " + std::to_string(gap.until->index.value()) +
-         " are missing; no moment from " + FormatTimestamp(gap.after.time_ms) + " until before " +
+         " are missing; no time from " + FormatTimestamp(gap.after.time_ms) + " until before " +
          FormatTimestamp(gap.until->time_ms) + " can be restored";
 }
 
@@ -63,7 +63,7 @@ std::string DescribeLosses(const backup::Manifest& manifest) {
       text += (part.is_lost ? "  LOST: " : "  DAMAGED: ") + name + "\n";
   };
   for (const backup::Base& base : manifest.catalogue.bases)
-    describe(base, "the base of " + FormatTimestamp(base.at.time_ms));
+    describe(base, "the full snapshot of " + FormatTimestamp(base.at.time_ms));
   for (const backup::Run& run : manifest.catalogue.runs) {
     describe(run, "one or more of the segments between " + FormatTimestamp(run.begin.time_ms) +
                       " and " + FormatTimestamp(run.end.time_ms));
@@ -77,7 +77,7 @@ std::string DescribeArchive(const backup::Archive& archive) {
   const backup::BasePosition end = catalogue.End();
   std::string text = "  cluster " + Hex(catalogue.cluster_id, 1) + ", timeline " +
                      backup::TimelineName(catalogue.timeline()) + ": " +
-                     std::to_string(catalogue.bases.size()) + " bases, " +
+                     std::to_string(catalogue.bases.size()) + " full snapshots, " +
                      std::to_string(catalogue.CountSegments()) + " segments, " +
                      HumanBytes(catalogue.SizeBytes()) + "\n  from " +
                      DescribePoint(begin.revision, begin.index, begin.time_ms) + "\n  to " +
@@ -87,15 +87,15 @@ std::string DescribeArchive(const backup::Archive& archive) {
   text += DescribeLosses(archive.manifest);
   if (!archive.why_outdated.empty()) text += "  OUTDATED: " + archive.why_outdated + "\n";
   for (const backup::Base& base : catalogue.DailyBases()) {
-    text +=
-        "  daily base: " + DescribePoint(base.at.revision, base.at.index, base.at.time_ms) + "\n";
+    text += "  daily snapshot: " + DescribePoint(base.at.revision, base.at.index, base.at.time_ms) +
+            "\n";
   }
   if (!catalogue.ancestors.empty()) {
     const uint64_t revision = catalogue.ancestors.back().revision.value();
     text += "  restored from " +
             (revision == 0 ? "" : "revision " + std::to_string(revision) + " of ") +
             "the cluster " + Hex(catalogue.ancestors.back().cluster_id, 1) +
-            ", whose archive has the earlier moments\n";
+            ", whose archive has the earlier history\n";
   }
   if (const backup::RestoreCost cost = CostOf(archive); cost.disk_bytes != 0)
     text += "  the slowest restore needs " + DescribeCost(cost) + "\n";
@@ -213,9 +213,9 @@ ExitCode RunArchiveDropFork(CommandContext& context) {
 
 constexpr Flag kArchiveFlags[] = {kClusterIdFlag, kTimelineFlag, kRecoveryKeyFlag, kKeyFileFlag};
 constexpr std::string_view kArchiveVerifyDetails =
-    "Reads everything that the archive's newest manifest promises. A gap that keeld has recorded "
-    "is\n"
-    "reported but is not an error: moments before and after it can be restored.\n";
+    "Reads every object that the archive's newest manifest lists. A gap that keeld has recorded\n"
+    "is reported, but is not an error, because you can still restore to any time before or after\n"
+    "it.\n";
 constexpr Flag kArchiveDropForkFlags[] = {
     kClusterIdFlag,
     kTimelineFlag,
@@ -224,15 +224,15 @@ constexpr Flag kArchiveDropForkFlags[] = {
     {"yes", 'y', FlagKind::kSwitch, "false", "drop the history without asking"},
 };
 constexpr std::string_view kArchiveDropForkDetails =
-    "If a copy of a cluster's disks has run, the archive has two histories. Stop the copy, and "
-    "give\n"
-    "its --timeline. The command deletes only that history's manifests. A running cluster's log\n"
-    "names its own timeline in event=archive_forked.\n";
+    "If somebody has started a copy of the cluster's disks, both clusters write to the archive,\n"
+    "and it forks into two histories. Stop the copy, and give its --timeline. The command\n"
+    "deletes only that history's manifests. A running cluster's log names its own timeline in\n"
+    "event=archive_forked.\n";
 
 const Registration kArchiveCommands(
     heading::kBackup, 20,
-    {{"archive status", "<address> [options]",
-      "Shows which moments can be restored from an archive", RunArchiveStatus, "", kArchiveFlags},
+    {{"archive status", "<address> [options]", "Shows the time range that an archive can restore",
+      RunArchiveStatus, "", kArchiveFlags},
      {"archive verify", "<address> [options]",
       "Checks every byte of an archive and that its parts fit together", RunArchiveVerify,
       kArchiveVerifyDetails, kArchiveFlags},

@@ -92,7 +92,7 @@ RestoreSource BackupSource::Describe() const {
                        .cluster_id = catalogue.cluster_id,
                        .last = {end.index, end.term},
                        .revision = end.revision,
-                       .problem = catalogue.bases.empty() ? "it contains no base yet" : "",
+                       .problem = catalogue.bases.empty() ? "it contains no full snapshot yet" : "",
                        .catalogue = catalogue};
   for (const backup::Ancestor& one : catalogue.ancestors) source.replaces.insert(one.cluster_id);
   for (const backup::Head& head : heads_) {
@@ -174,7 +174,7 @@ Status BackupSource::CheckRecoveryKey(const std::string& recovery_key) {
   if (read.status().code() == Code::kCancelled) return read.status();
   if (sealed_ca_.empty()) return read.ok() ? fits : read.status();
   if (!fits.ok())
-    context_.terminal().Note("warning: the cluster has later got another recovery key");
+    context_.terminal().Note("warning: the cluster's recovery key was replaced after this backup");
   return {};
 }
 
@@ -211,7 +211,7 @@ Result<std::string> BackupSource::PlanSnapshot() {
       {"to", revision}, {"cluster-id", HexNumber(summary_.cluster_id)}, {"timeline", ""}};
   for (const auto& [flag, value] : own_values) {
     if (flags.IsSet(flag) && flags.Text(flag) != value)
-      return InvalidArgument("a snapshot has only one moment: leave out --" + flag);
+      return InvalidArgument("a snapshot holds only one point in time: leave out --" + flag);
   }
   if (is_of_etcd_) return "the snapshot " + address_ + ", which has etcd's format";
   return "revision " + revision + " of the cluster " + HexNumber(summary_.cluster_id) +
@@ -258,8 +258,8 @@ Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions opti
     KEEL_ASSIGN_OR_RETURN(outcome.member,
                           restore::CreateMember(options, restore::BuilderOfArchive(plan_, &point)));
     for (const std::string& damage : point.damaged_bases) {
-      context_.terminal().Note("restored from an older base, because a newer one is damaged: " +
-                               damage);
+      context_.terminal().Note(
+          "restored from an older full snapshot, because a newer one is damaged: " + damage);
     }
     WarnOfLaterAccessChanges(point.at.index);
   }

@@ -17,9 +17,9 @@ inline constexpr Flag kFromFlag = {"from", 0, FlagKind::kText, "",
                                    "the endpoints of the source, separated by commas"};
 inline constexpr Flag kToFlag = {"to", 0, FlagKind::kText, "",
                                  "the endpoints of the new Keel cluster (default: --endpoints)"};
-inline constexpr Flag kFromLoginFlag = {
-    "from-login", 0, FlagKind::kText, "",
-    "the directory from `keelctl app add --standby` at the source; it also has the endpoints"};
+inline constexpr Flag kFromLoginFlag = {"from-login", 0, FlagKind::kText, "",
+                                        "the directory that `keelctl app add --standby` wrote at "
+                                        "the source, with credentials and endpoints"};
 inline constexpr Flag kFromCaFlag = {
     "from-cacert", 0, FlagKind::kText, "",
     "the CA of the source, if it does not use --cacert, --cert and --key"};

@@ -285,7 +285,7 @@ std::string Evidence::DrawTable() const {
   for (const std::string& why : unreadable_) text += "Not compared: " + why + ".\n";
   if (silent.empty() || wishes_.goes_back) return text;
   if (backups_.empty() && unreadable_.empty())
-    text += "This host knows of no archive. If the cluster has got one since, give its address.\n";
+    text += "This host knows of no archive. If one was set up later, give its address.\n";
   return text +
          "A member that does not answer may have newer writes. If one still has its disk, start "
          "it first.\n";
@@ -321,8 +321,8 @@ Status Evidence::CheckIsComplete(const RestoreSource& chosen) const {
   if (!unreadable_.empty()) {
     return FailedPrecondition(
         unreadable_.front() +
-        ". It may have newer writes, or show that the cluster still lives, so "
-        "mend this first. If it is lost for good, --force gives up its writes");
+        ". It may have newer writes, or show that the cluster is still running, so fix this first. "
+        "If it is permanently lost, --force gives up its writes");
   }
   std::vector<const backup::Archive*> archives;
   for (const auto& backup : backups_) {

@@ -301,7 +301,7 @@ constexpr Flag kMigrateFlags[] = {
     kFromFlag,
     kToFlag,
     {"switch", 0, FlagKind::kSwitch, "false",
-     "in the end, make the source refuse writes and the target take them"},
+     "cut over after the copy: the source refuses writes, and the target accepts them"},
     {"dry-run", 0, FlagKind::kSwitch, "false",
      "only check both clusters, and say what would be copied"},
     kFromLoginFlag,

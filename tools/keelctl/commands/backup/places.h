@@ -19,9 +19,10 @@ namespace keel::ctl {
 
 inline constexpr Flag kClusterIdFlag = {
     "cluster-id", 0, FlagKind::kText, "",
-    "the id of the cluster (hexadecimal), if the address has archives of several"};
-inline constexpr Flag kTimelineFlag = {"timeline", 0, FlagKind::kText, "",
-                                       "the newest timeline of a history, if there is a fork"};
+    "the cluster's id (hexadecimal), if several clusters have archives at this address"};
+inline constexpr Flag kTimelineFlag = {
+    "timeline", 0, FlagKind::kText, "",
+    "if the archive has forked into two histories: the newest timeline of the one that you mean"};
 
 // With this value of --timeline, a restore takes the history of the member's disk.
 inline constexpr char kDiskTimeline[] = "disk";

@@ -26,8 +26,8 @@ Status CheckPurpose(const CommandContext& context) {
   if (flags.Switch("drill") == flags.Switch("replace") &&
       (flags.Switch("drill") || !flags.Switch("dry-run"))) {
     return InvalidArgument(
-        "say what this is: either --replace, for a cluster that takes the place of the old one, or "
-        "--drill, for a copy that changes nothing else. --dry-run only shows what is left");
+        "choose --replace to replace the old cluster, or --drill to restore a test copy that "
+        "changes nothing else. --dry-run only shows which data has survived");
   }
   if (flags.Switch("drill") && context.arguments().before_dashes == 0)
     return InvalidArgument("a drill needs a backup: the address of an archive, or a snapshot file");
@@ -146,15 +146,18 @@ ExitCode RunRestore(CommandContext& context) {
 
 constexpr Flag kRestoreSourceFlags[] = {
     {"replace", 0, FlagKind::kSwitch, "false",
-     "take the old cluster's place: keep its CA and its archive, and fence its members"},
+     "replace the old cluster: keep its CA and its archive, and fence its members so that they "
+     "refuse clients"},
     {"drill", 0, FlagKind::kSwitch, "false",
-     "make a copy of a backup, with a new CA and no archive; the cluster may go on"},
+     "restore a test copy with a new CA and no archive; the real cluster can keep running"},
     {"dry-run", 0, FlagKind::kSwitch, "false",
-     "only show what is left, and what the restore would bring back"},
+     "only show which data has survived, and what would be restored"},
     {"force", 0, FlagKind::kSwitch, "false",
-     "replace the cluster although it may still take writes, or have newer ones elsewhere"},
+     "replace the cluster even if it may still accept writes, or if newer writes may exist "
+     "elsewhere"},
     {"to", 0, FlagKind::kText, "",
-     "a revision, an age such as 15m, or a time; by default the newest moment"},
+     "the point in time to restore: a revision, an age such as 15m, or a time (default: the "
+     "latest)"},
     kKeyFileFlag,
     kClusterIdFlag,
     kTimelineFlag,
@@ -170,8 +173,10 @@ constexpr Flag kRestoreTargetFlags[] = {
     kRecoveryKeyFlag,
     {"data-dir", 0, FlagKind::kText, "",
      "only create this data directory, for a keeld that you start with your own flags"},
-    {"initial-cluster", 0, FlagKind::kText, "", "with --data-dir: the flag that all members have"},
-    {"initial-cluster-token", 0, FlagKind::kText, "keel-cluster", "likewise"},
+    {"initial-cluster", 0, FlagKind::kText, "",
+     "with --data-dir: the --initial-cluster that all members will get"},
+    {"initial-cluster-token", 0, FlagKind::kText, "keel-cluster",
+     "with --data-dir: their --initial-cluster-token"},
     {"encryption-key-file", 0, FlagKind::kText, "", "with --data-dir: the key to encrypt it with"},
     kMemberKeyCommandFlag,
 };
@@ -180,18 +185,15 @@ const std::vector<Flag> kRestoreFlags =
 constexpr std::string_view kRestoreDetails =
     "The backup is the address of an archive, or a snapshot file of Keel or etcd. A host that "
     "still\n"
-    "has its data knows the archive, and needs no argument.\n"
-    "\n"
-    "--replace compares this host's disk, the backup, and the members that answer, and continues "
-    "from\n"
-    "the newest. It refuses while the old cluster may still take writes. It sets old files aside, "
-    "and\n"
-    "deletes none. Only one host restores, and the others join it.\n"
-    "\n"
+    "has its data knows the archive, and needs no argument.\n\n"
+    "Use --replace for disaster recovery. It compares this host's disk, the backup and the\n"
+    "members that answer, and restores the newest data. To prevent split brain, it refuses while\n"
+    "the old cluster may still accept writes. It moves old files aside, and deletes none.\n"
+    "Restore on one host only, and let the others join it.\n"
+    "Use --drill to test a backup without touching the running cluster.\n\n"
     "The command sets up this host like `cluster init`; flags after -- go to keeld. With "
     "--data-dir, it\n"
-    "only makes that directory, for members that you start with your own flags.\n"
-    "\n"
+    "only makes that directory, for members that you start with your own flags.\n\n"
     "  keelctl restore --dry-run\n"
     "  keelctl restore --replace\n"
     "  keelctl restore s3://backups/keel --replace --address 10.0.0.1 --recovery-key recovery.key\n"
@@ -200,7 +202,7 @@ constexpr std::string_view kRestoreDetails =
 const Registration kRestoreCommand(heading::kBackup, 30,
                                    {{"restore",
                                      "[backup] --replace|--drill [options] [-- flags of keeld]",
-                                     "Brings back a cluster from a backup or a surviving disk",
+                                     "Restores a cluster from a backup or a surviving disk",
                                      RunRestore, kRestoreDetails, kRestoreFlags}});
 
 }  // namespace

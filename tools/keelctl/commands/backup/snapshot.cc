@@ -408,14 +408,15 @@ constexpr Flag kSnapshotSaveFlags[] = {
      "save what is left of a damaged data directory; acknowledged writes may be missing"},
 };
 constexpr std::string_view kSnapshotSaveDetails =
-    "The file has Keel's format, which is compressed, and which etcd cannot read. If keelctl is\n"
-    "started as etcdctl, through a link, it writes etcd's format, which cannot be encrypted.\n"
-    "The file gets its name only when it is complete, synced and verified.\n"
-    "In a cluster of `cluster init` it is encrypted, unless the archive is plain or with --plain.\n"
-    "It may be s3://BUCKET/NAME, a FIFO, or - for standard output. Of several endpoints, the\n"
-    "first one that is up to date is used.\n"
-    "Without a majority, stop the member and use --data-dir: that also saves the writes which are\n"
-    "only in its log.\n";
+    "The file is compressed, and appears only when it is complete, synced and verified. etcd\n"
+    "cannot read it. To get etcd's format, which cannot be encrypted, run keelctl through a link\n"
+    "named etcdctl.\n"
+    "If the cluster was set up with `cluster init`, the file is encrypted, unless you give\n"
+    "--plain or the cluster's archive is not encrypted either.\n"
+    "The file name may also be s3://BUCKET/NAME, a FIFO, or - for standard output. If you give\n"
+    "several endpoints, the snapshot comes from the first one that is up to date.\n"
+    "If the cluster has lost its quorum, stop a member and use --data-dir. That also saves the\n"
+    "writes that are only in its log.\n";
 constexpr Flag kSnapshotFileFlags[] = {kRecoveryKeyFlag, kKeyFileFlag};
 constexpr Flag kSnapshotRestoreFlags[] = {
     {"name", 0, FlagKind::kText, "default", "the member's name"},

@@ -106,7 +106,7 @@ constexpr Flag kStandbyPromoteFlags[] = {
     {"bump-revision", 0, FlagKind::kInteger, "1000000000",
      "how much to add to the revision, so that the source's last revisions never repeat"},
     {"hold-leases", 0, FlagKind::kSwitch, "false",
-     "the source may still run: let no lease expire until `switchover confirm`"},
+     "if the source may still be running: let no lease expire until `switchover confirm`"},
     kSkipIdsFlag,
     {"read-only", 0, FlagKind::kSwitch, "false",
      "refuse the writes of applications until `keelctl settings reset read-only`"},
@@ -121,8 +121,8 @@ const Registration kStandbyCommands(
     heading::kMigration, 30,
     {{"standby follow", "--from <endpoints> [options]", "Keeps a standby cluster up to date",
       RunStandbyFollow, kStandbyFollowDetails, kStandbyFollowFlags},
-     {"standby promote", "[options]", "Makes a standby take writes", RunStandbyPromote,
-      kStandbyPromoteDetails, kStandbyPromoteFlags}},
+     {"standby promote", "[options]", "Fails over to a standby, so that it accepts writes",
+      RunStandbyPromote, kStandbyPromoteDetails, kStandbyPromoteFlags}},
     "A second cluster that follows the first");
 
 }  // namespace

@@ -123,21 +123,24 @@ ExitCode RunSwitchoverUndo(CommandContext& context) {
 }
 
 constexpr std::string_view kSwitchoverConfirmDetails =
-    "Run it at the target. etcd cannot be fenced and goes on renewing leases, so no lease expires\n"
-    "at the target until you confirm that all members of etcd are stopped.\n";
+    "Run it on the new cluster, after you have stopped all members of etcd. As long as etcd\n"
+    "runs, it keeps renewing leases, so the new cluster lets no lease expire until you confirm.\n";
 constexpr std::string_view kSwitchoverUndoDetails =
-    "Run it at the source, and only if the target is still a standby or is stopped for good.\n"
-    "Writes that the target has taken do not come back. It also undoes a mistaken replacement,\n"
-    "which then cannot fence this cluster again, and which a restore passes over.\n";
+    "Run it on the old cluster, and only if the new one is still a standby or is permanently\n"
+    "stopped. Otherwise both accept writes (split brain). Writes that the new cluster has\n"
+    "accepted are not copied back.\n"
+    "It also undoes a mistaken `restore --replace`. The replacement then cannot fence this\n"
+    "cluster again, and later restores ignore it.\n";
 constexpr Flag kSwitchoverUndoFlags[] = {
-    {"force", 0, FlagKind::kSwitch, "false", "lift the fence although the other cluster runs"}};
+    {"force", 0, FlagKind::kSwitch, "false",
+     "serve clients again even if the other cluster is running"}};
 
 const Registration kSwitchoverCommands(
     heading::kMigration, 20,
     {{"switchover confirm", "", "Confirms that the source is stopped, so that leases expire again",
       RunSwitchoverConfirm, kSwitchoverConfirmDetails},
      {"switchover undo", "[options]",
-      "Lifts the fence of a source, so that it serves clients again", RunSwitchoverUndo,
+      "Lets the old cluster serve clients again after a switchover or a restore", RunSwitchoverUndo,
       kSwitchoverUndoDetails, kSwitchoverUndoFlags}},
     "The steps after migrate --switch");
 

@@ -41,7 +41,7 @@ void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
           {.severity = Finding::Severity::kWarning,
            .name = "archive-unwritable",
            .what = "member " + each.name() + " cannot write the archive",
-           .meaning = "nothing is archived while it leads",
+           .meaning = "nothing is backed up while this member is the leader",
            .advice =
                "correct the setting archive, or its mount, its key file, its credentials or their "
                "permissions; " +
@@ -52,7 +52,7 @@ void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
           {.severity = Finding::Severity::kWarning,
            .name = "restore-flag-outdated",
            .what = "--restore-from of member " + each.name() +
-                   " does not name the newest moment of the cluster's archive",
+                   " does not point to the latest state of the cluster's archive",
            .meaning = "if all disks are lost, the members may restore old data, or refuse to",
            .advice = "set it to the value of the setting archive, and remove --restore-to-time and "
                      "--restore-to-revision; or remove all three"});
@@ -73,8 +73,8 @@ void CheckBases(const SurveyedMember& leader, std::vector<Finding>* findings) {
   findings->push_back(
       {.severity = Finding::Severity::kWarning,
        .name = "archive-base-failed",
-       .what = "the last full backup could not be written to the archive",
-       .meaning = "the archive grows, and a restore takes ever longer",
+       .what = "the last full snapshot could not be written to the archive",
+       .meaning = "the archive grows, and restores get slower and slower",
        .advice = "check the storage's free space and its permissions for multipart uploads; "
                  "event=archive_failed in the log of " +
                  leader.name() + " has the reason"});
@@ -85,17 +85,17 @@ void CheckWindow(const SurveyedMember& leader, std::vector<Finding>* findings) {
     findings->push_back(
         {.name = "archive-lost",
          .what = "objects of the archive are missing or damaged",
-         .meaning = "some moments within the retention may be lost; if the newest one is "
-                    "affected, the leader writes a new base",
+         .meaning = "some points in time may no longer be restorable; if the latest one is "
+                    "affected, the leader writes a new full snapshot",
          .advice = "`keelctl archive verify ADDRESS` names them. Put them back from a copy or from "
-                   "the bucket's older versions, and find out what has harmed them"});
+                   "the bucket's older versions, and find out what has damaged them"});
   }
   if (const double gaps = leader.metrics.ValueOr("keel_archive_gaps", 0); gaps != 0) {
     findings->push_back(
         {.severity = Finding::Severity::kWarning,
          .name = "archive-gap",
          .what = "the archive has " + (gaps == 1 ? "a gap" : Fixed(gaps, 0) + " gaps"),
-         .meaning = "the moments in a gap cannot be restored, but those before and after it can",
+         .meaning = "you cannot restore to a time within a gap, only to times before and after it",
          .advice =
              "`keelctl archive status ADDRESS` shows the times. The warning ends when the gap "
              "is older than archive-retention"});
@@ -129,7 +129,7 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
 
 void CheckRehearsals(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
   Finding finding{.severity = Finding::Severity::kWarning,
-                  .meaning = "nothing proves that the archive can be restored"};
+                  .meaning = "no recent test restore shows that the backups work"};
   const double interval = backups.rehearsal_interval_seconds;
   if (interval == 0) {
     finding.name = "rehearsals-off";
@@ -144,8 +144,8 @@ void CheckRehearsals(const Survey& survey, const Backups& backups, std::vector<F
     finding.what = "the last rehearsal of a restore has failed";
     finding.meaning = "the archive may not restore the newest data";
     finding.advice =
-        "run `keelctl snapshot save` now, then `keelctl archive verify`; event=rehearsal_failed "
-        "in a member's log has the reason. The leader writes a new base and tries again";
+        "run `keelctl snapshot save` now, then `keelctl archive verify`; event=rehearsal_failed in "
+        "a member's log has the reason. The leader writes a new full snapshot and tries again";
     return findings->push_back(std::move(finding));
   }
   const SurveyedMember& leader = *survey.leader();

@@ -79,9 +79,9 @@ ExitCode RunClusterUpgrade(CommandContext& context) {
                           " can no longer run in this cluster.");
 }
 
-constexpr Flag kClusterUpgradeFlags[] = {
-    {"dry-run", 0, FlagKind::kSwitch, "false",
-     "show the members' versions, the next step and the way back, but change nothing"}};
+constexpr Flag kClusterUpgradeFlags[] = {{"dry-run", 0, FlagKind::kSwitch, "false",
+                                          "show the members' versions, the next step and whether a "
+                                          "rollback is possible, but change nothing"}};
 constexpr std::string_view kClusterUpgradeDetails =
     "Until then the cluster uses no new command or format, and members can go back to the old\n"
     "program. Afterwards they cannot, so save a snapshot first. All members must be running.\n";

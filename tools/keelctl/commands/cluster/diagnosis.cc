@@ -43,11 +43,13 @@ std::string Number(double number) { return Fixed(number, 0); }
 // answer.
 std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
   if (!c.after.read_ms) {
-    return "once more than half of the members run; until then, replace and remove no member";
+    return "once more than half of the members run; until then, do not replace or remove any "
+           "member";
   }
   if (!c.after.HasOwnCa())
-    return "by `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
-  return "by the command of `keelctl token create`, with --replace " + ShellQuote(member.name());
+    return "with `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
+  return "with the join command from `keelctl token create`, adding --replace " +
+         ShellQuote(member.name());
 }
 
 void CheckMember(const Case& c, const SurveyedMember& member) {
@@ -135,7 +137,7 @@ void CheckQuorum(const Case& c) {
                       "and their disks"});
   } else if (!c.after.read_ms && !c.after.HasMetric("keel_fenced")) {
     c.Find({.name = "reads-fail",
-            .what = "a read through consensus failed: " + c.after.read_reason,
+            .what = "a linearizable read failed: " + c.after.read_reason,
             .meaning = "the leader does not hear from a majority in time",
             .advice = "check the network between the members and the load on them"});
   }
@@ -251,8 +253,8 @@ void CheckNetwork(const Case& c) {
       c.Find({.name = "members-apart",
               .what = "member " + each.name() + " has no connection to member " + found->name() +
                       ", although both can be reached from here",
-              .meaning =
-                  "they cannot replicate to each other; with more such pairs there is no leader",
+              .meaning = "they cannot replicate to each other; if more links fail, the cluster may "
+                         "lose its leader",
               .advice = "check firewalls and the peer URLs in `keelctl member list`"});
     }
     for (const auto& [peer, seconds] : each.metrics.ByLabel("keel_peer_round_trip_seconds", "To")) {
@@ -375,7 +377,7 @@ void CheckIdentity(const Case& c) {
   if (clusters.size() > 1) {
     c.Find({.name = "two-clusters",
             .what = "the endpoints or the members report different cluster ids",
-            .meaning = "these are two clusters: a client may read from one and write to the other",
+            .meaning = "this may be split brain: a client may read from one and write to the other",
             .advice =
                 "after a restore, stop the old members or let them join the new cluster; otherwise "
                 "check "

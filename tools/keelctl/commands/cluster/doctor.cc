@@ -85,7 +85,7 @@ void CheckSealedCa(Calls& calls, const SurveyedMember& member, std::vector<Findi
   if (ca.ok() && ca->lacks_backup_key()) {
     findings->push_back({.severity = Finding::Severity::kWarning,
                          .name = "no-backup-key",
-                         .what = "member " + member.name() + " lacks the key of the backups",
+                         .what = "member " + member.name() + " lacks the backup encryption key",
                          .meaning = "while it leads, nothing is written to an encrypted archive",
                          .advice = "start a member that has the key, or run `keelctl cluster init "
                                    "--recovery-key FILE` on a member's host"});
@@ -112,7 +112,7 @@ void CheckOverriddenFlags(const Survey& survey, std::vector<Finding>* findings) 
                          .name = "flag-overridden",
                          .what = "--" + flag + " on " + ListSomeNames(names) +
                                  " differs from the cluster's setting",
-                         .meaning = "the cluster's setting holds, and the flag has no effect",
+                         .meaning = "the cluster's setting applies, and the flag has no effect",
                          .advice = "see the value with `keelctl settings list`; then remove the "
                                    "flag, or run `keelctl settings set " +
                                    flag + " VALUE`"});
@@ -172,7 +172,8 @@ std::string AsText(const CommandContext& context, const std::vector<Finding>& fi
     const bool fault = each.severity == Finding::Severity::kFault;
     out += terminal.Paint(fault ? Colour::kRed : Colour::kYellow,
                           (fault ? "fault    " : "warning  ") + each.name) +
-           "\n  " + each.what + "\n  So: " + each.meaning + ".\n  Do: " + each.advice + ".\n";
+           "\n  " + each.what + "\n  Impact: " + each.meaning + ".\n  Action: " + each.advice +
+           ".\n";
   }
   return out;
 }
@@ -211,7 +212,7 @@ ExitCode RunDoctor(CommandContext& context) {
 constexpr Flag kDoctorFlags[] = {
     {"watch-for", 0, FlagKind::kDuration, "1s", "how long to observe the cluster"},
     {"slow-sync", 0, FlagKind::kDuration, "64ms",
-     "report disks on which one in ten syncs of the log takes longer"},
+     "report a disk if one in ten syncs of its log takes longer than this"},
 };
 
 const Registration kDoctorCommand(

@@ -93,7 +93,7 @@ const Registration kEndpointCommands(
      {"endpoint hashkv", "",
       "Shows a hash of the keys at one revision for each endpoint, to compare them",
       RunEndpointHashKv, "", kEndpointHashKvFlags}},
-    "Queries to single members");
+    "The health and status of single members");
 
 }  // namespace
 }  // namespace keel::ctl

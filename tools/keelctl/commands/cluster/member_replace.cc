@@ -482,7 +482,7 @@ constexpr std::string_view kMemberReplaceDetails =
 const Registration kMemberReplaceCommand(heading::kMembers, 30,
                                          {{"member replace",
                                            "<old member's name or ID> <new peer URL> [options]",
-                                           "Replaces a member by a new one", RunMemberReplace,
+                                           "Replaces a member with a new one", RunMemberReplace,
                                            kMemberReplaceDetails, kMemberReplaceFlags}});
 
 }  // namespace

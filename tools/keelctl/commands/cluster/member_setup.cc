@@ -55,7 +55,7 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
     if (each.metrics.ValueOr("keel_recovery_key_on_host", 0) != 0) {
       warn({.name = "recovery-key-on-host",
             .what = "recovery.key is still on the host of " + each.name(),
-            .meaning = "if the host is lost or stolen, so is the key that opens the backups",
+            .meaning = "if the host is lost or stolen, so is the key that decrypts the backups",
             .advice = "move the file to a safe place away from these hosts"});
     }
     if (const std::string path = each.metrics.Label("keel_old_etcd_files", "path"); !path.empty()) {

@@ -165,7 +165,7 @@ std::string AsText(const Workload& workload, double disk_bytes, double horizon) 
       Fixed(workload.value_bytes, 0) + " bytes, " + Fixed(workload.puts_per_second, 1) +
       " puts/s (" + Fixed(100 * workload.new_keys_part, 0) + "% new keys), history of " +
       HumanSeconds(workload.history_seconds) + ", " + Fixed(workload.members, 0) + " members\n\n";
-  Table table{.heading = {"WHEN", "KEYS", "STATE", "LOG", "RESERVE", "DISK", "MEMORY",
+  Table table{.heading = {"WHEN", "KEYS", "STORE", "LOG", "RESERVE", "DISK", "MEMORY",
                           "LEADER SENDS", "DISK WRITES"}};
   for (const double moment : kMoments) {
     if (moment > horizon) break;
@@ -252,7 +252,7 @@ constexpr Flag kPlanFlags[] = {
     {"value-size", 0, FlagKind::kText, "0", "size of a value (0: the cluster's average, or 256)"},
     {"keys", 0, FlagKind::kInteger, "0", "number of live keys now (0: as many as the cluster has)"},
     {"new-keys", 0, FlagKind::kText, "0",
-     "the part of the puts that create a new key, from 0 to 1"},
+     "the fraction of puts that create a new key, from 0 to 1"},
     {"history", 0, FlagKind::kDuration, "1h",
      "how long old versions stay (if not set, at least 256 MiB of them)"},
     {"compression", 0, FlagKind::kText, "1",

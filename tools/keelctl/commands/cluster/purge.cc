@@ -298,13 +298,14 @@ ExitCode RunPurge(CommandContext& context) {
   if (found.ok()) found = FindArchive(calls, &copies);
   if (!found.ok()) return context.Fail(found);
   if (!context.flags().Switch("yes")) {
-    const ExitCode confirmed = Confirm(
-        context,
-        "A purge ends the history of all keys: nothing before it can be shown, watched or undone,\n"
-        "and a standby that is behind must be made anew. Purge the cluster?");
+    const ExitCode confirmed =
+        Confirm(context,
+                "A purge deletes the history of all keys: nothing before it can be shown, watched "
+                "or undone,\n"
+                "and a standby that is behind must be set up again. Purge the cluster?");
     if (confirmed != ExitCode::kSuccess) return confirmed;
   }
-  context.terminal().Note("ending the history, once no index is being built or deleted");
+  context.terminal().Note("deleting the history, once no index is being built or deleted");
   const auto history = calls.Any<api::PurgeHistoryResponse>(
       method::kPurgeHistory, api::PurgeHistoryRequest(), {.timeout_us = 0, .is_idempotent = true});
   if (!history.ok()) return context.Fail(history.status());
@@ -324,16 +325,15 @@ ExitCode RunPurge(CommandContext& context) {
 
 constexpr Flag kPurgeFlags[] = {
     {"wait", 0, FlagKind::kDuration, "150s",
-     "how long to wait for a member, its readers or the archive, before the member is left out"},
-    {"yes", 'y', FlagKind::kSwitch, "false", "end the history without asking"},
+     "skip a member after waiting this long for it, its readers or the archive"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "delete the history without asking"},
 };
 constexpr std::string_view kPurgeDetails =
-    "Delete the keys or rows first. The command ends the history of all keys, except under the\n"
-    "prefixes of `history keep`. Each member then rewrites its log and its store while it goes on\n"
-    "serving, and needs free space for a copy of the store. The command names whatever still has\n"
-    "the data, and fails unless all members are purged. It needs the role root, and you can "
-    "repeat\n"
-    "it at any time.\n";
+    "Delete the keys or rows first. The command deletes the history of all keys, except under\n"
+    "the prefixes of `history keep`. Each member then rewrites its log and its store while it\n"
+    "goes on serving, and needs free space for a copy of the store. The command lists every\n"
+    "place that still has the data, and fails unless all members are purged. It needs the role\n"
+    "root, and you can repeat it at any time.\n";
 
 const Registration kPurgeCommand(
     heading::kHistory, 50,

@@ -107,11 +107,12 @@ ExitCode RunSettingsReset(CommandContext& context) {
 }
 
 constexpr std::string_view kSettingsListDetails =
-    "SOURCE is cluster if the value holds on all members. FLAG is that of the member that "
-    "answers.\n";
+    "SOURCE says where a value comes from: the cluster's settings, which apply to all members, a\n"
+    "flag of keeld, or the default. FLAG shows that flag on the member that answered.\n";
 constexpr std::string_view kSettingsSetDetails =
-    "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
-    "that address. A cluster of `cluster init` needs --recovery-key or --plain for that.\n"
+    "`settings set archive s3://BUCKET/PREFIX` turns on continuous backups, after the voters\n"
+    "have tested that address. If the cluster was set up with `cluster init`, add --recovery-key\n"
+    "to encrypt them, or --plain.\n"
     "Lowering archive-retention or max-kept-history-bytes deletes older data.\n";
 constexpr Flag kSettingsSetFlags[] = {
     {"recovery-key", 0, FlagKind::kText, "",
@@ -119,8 +120,8 @@ constexpr Flag kSettingsSetFlags[] = {
     {"plain", 0, FlagKind::kSwitch, "false", "for archive: do not encrypt the backups"},
 };
 constexpr std::string_view kSettingsResetDetails =
-    "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
-    "backups.\n";
+    "If the setting is also one of etcd's flags, each member goes back to the value of its own\n"
+    "flag. `settings reset archive` turns off continuous backups.\n";
 
 const Registration kSettingsCommands(
     heading::kSetup, 50,

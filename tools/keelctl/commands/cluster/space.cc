@@ -18,9 +18,9 @@ Finding DiagnoseAwaitedData(const Survey& survey) {
                   ", where the leader's data has not arrived yet or has no room",
           .meaning = "writes wait for that data, and so may reads that must be current",
           .advice =
-              "wait, and remove no member: the leader sends a snapshot, which takes minutes "
-              "for several gigabytes, and a stale store gives way to it. If a disk stays "
-              "full, free space there. Starting a member that is down ends the wait too"};
+              "wait, and remove no member: the leader sends a snapshot, which takes minutes for "
+              "several gigabytes, and the member drops its stale store to make room. If a disk "
+              "stays full, free space there. Starting a member that is down ends the wait too"};
 }
 
 std::vector<Finding> DiagnoseSpace(const Survey& survey) {

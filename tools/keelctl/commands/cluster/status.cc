@@ -114,12 +114,12 @@ std::string BackupLine(const Terminal& terminal, const Survey& survey) {
     }
     return "backup snapshot saved " + ago(backups->snapshot_seconds) + "   no archive\n";
   }
-  if (backups->restorable_seconds == 0) return "backup no restorable moment is known\n";
+  if (backups->restorable_seconds == 0) return "backup no recovery point is known\n";
   std::string rehearsal = RehearsalOf(*backups);
   if (rehearsal == "passed") rehearsal += " " + ago(backups->rehearsal_passed_seconds);
   if (rehearsal == "failed") rehearsal = terminal.Paint(Colour::kRed, rehearsal);
   return "backup restorable to " + MomentOf(backups->restorable_seconds) + " (" +
-         ago(backups->restorable_seconds) + ")   rehearsal " + rehearsal + "\n       back to " +
+         ago(backups->restorable_seconds) + ")   rehearsal " + rehearsal + "\n       earliest " +
          MomentOf(backups->oldest_seconds) + "   a restore needs " +
          DescribeCost({static_cast<uint64_t>(backups->restore_seconds * 1e3),
                        static_cast<uint64_t>(backups->restore_disk_bytes)}) +
@@ -190,7 +190,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
   if (source != nullptr) out += Hex(source->status.header().cluster_id()) + "  ";
   out += Verdict(terminal, survey) + "\n\n";
   Table table{.heading = {"NAME", "ID", "ENDPOINT", "ROLE", "LAG", "TERM", "APPLIED", "DISK",
-                          "MEMORY", "ANSWER", "VERSION"}};
+                          "MEMORY", "LATENCY", "VERSION"}};
   std::string silent;
   for (const SurveyedMember& each : survey.members) {
     const std::string role = RoleOf(survey, each);
@@ -212,7 +212,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
     const double quota = QuotaBytes(*source);
     const int64_t revision = source->status.header().revision();
     out += "\nkeys " + MetricOf(*source, "etcd_debugging_mvcc_keys_total", HumanCount) +
-           "   live " + HumanEstimate(UsedBytes(*source)) +
+           "   data " + HumanEstimate(UsedBytes(*source)) +
            (quota > 0 ? " of " + HumanEstimate(quota) + " (" +
                             Fixed(100 * UsedBytes(*source) / quota, 0) + "%)"
                       : "") +
@@ -220,8 +220,9 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
            MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
            StandbyLine(*source) + VersionLines(survey) + BackupLine(terminal, survey);
   }
-  out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
-                                   : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));
+  out += "linearizable read " +
+         (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms"
+                         : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));
   std::vector<std::string> alarms;
   for (const auto& alarm : survey.alarms) {
     alarms.push_back(etcdserverpb::AlarmType_Name(alarm.alarm()) + " by " + Hex(alarm.memberid()));
@@ -244,8 +245,9 @@ ExitCode RunStatus(CommandContext& context) {
 }
 
 constexpr std::string_view kStatusDetails =
-    "Members with their roles, lag, sizes and versions; keys, quota, alarms. The exit code is 0\n"
-    "if there is a leader and a read through consensus succeeds.\n";
+    "Shows the members, the keys, the backups and the alarms. LAG is the number of log entries\n"
+    "that a member is behind the leader, and LATENCY is how long it took to answer this command.\n"
+    "The exit code is 0 if there is a leader and a linearizable read succeeds.\n";
 
 const Registration kStatusCommand(heading::kStart, 20,
                                   {{"status", "", "Shows the cluster on one screen", RunStatus,

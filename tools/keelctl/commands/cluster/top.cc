@@ -38,7 +38,7 @@ std::string SyncCell(const SurveyedMember& now, const SurveyedMember& before) {
 std::string RatesTable(const Terminal& terminal, const Survey& now, const Survey& before,
                        double seconds) {
   Table table{.heading = {"NAME", "PUT/S", "RANGE/S", "TXN/S", "CALLS/S", "APPLIED/S", "SYNC P99",
-                          "SENT/S", "CPU", "CONNECTIONS", "UNDER WAY"}};
+                          "SENT/S", "CPU", "CONNECTIONS", "PENDING"}};
   for (const SurveyedMember& each : now.members) {
     const auto found = std::find_if(
         before.members.begin(), before.members.end(),
@@ -58,7 +58,7 @@ std::string RatesTable(const Terminal& terminal, const Survey& now, const Survey
          HumanCount(each.metrics.ValueOr("etcd_server_proposals_pending", 0))});
   }
   return table.DrawWithin(terminal.width(),
-                          {"UNDER WAY", "CONNECTIONS", "SENT/S", "CALLS/S", "TXN/S", "RANGE/S"});
+                          {"PENDING", "CONNECTIONS", "SENT/S", "CALLS/S", "TXN/S", "RANGE/S"});
 }
 
 // Waits until the next screen is due. Returns true if the user wants to quit.
@@ -97,9 +97,9 @@ ExitCode RunTop(CommandContext& context) {
 }
 
 constexpr Flag kTopFlags[] = {
-    {"interval", 0, FlagKind::kDuration, "2s", "time between two screens"},
+    {"interval", 0, FlagKind::kDuration, "2s", "time between updates"},
     {"count", 0, FlagKind::kInteger, "0",
-     "how many screens to show (0: until interrupted; one if the output is not a terminal)"},
+     "how many updates to show (0: until interrupted, or one if the output is not a terminal)"},
 };
 
 const Registration kTopCommand(

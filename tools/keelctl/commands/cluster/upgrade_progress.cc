@@ -46,11 +46,11 @@ std::string UpgradeProgress::NextStep() const {
 
 std::string UpgradeProgress::WayBack() const {
   const std::string number = std::to_string(version);
-  if (has_next) return "open until the cluster version rises above " + number;
+  if (has_next) return "possible until the cluster version rises above " + number;
   if (version > 1 && program_versions.size() <= 1) {
-    return "closed to programs that do not support cluster version " + number;
+    return "no longer possible to a keeld that lacks cluster version " + number;
   }
-  return "open to every program that supports cluster version " + number;
+  return "possible to any keeld that supports cluster version " + number;
 }
 
 std::string UpgradeProgress::Describe() const {
@@ -59,7 +59,7 @@ std::string UpgradeProgress::Describe() const {
     groups.push_back(program_version + " on " + Join(names, ", "));
   if (!unknown.empty()) groups.push_back("unknown on " + Join(unknown, ", "));
   return "  programs    " + Join(groups, "; ") + "\n  next step   " + NextStep() +
-         "\n  way back    " + WayBack() + "\n";
+         "\n  rollback    " + WayBack() + "\n";
 }
 
 }  // namespace keel::ctl

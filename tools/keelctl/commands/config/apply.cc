@@ -301,13 +301,12 @@ constexpr Flag kApplyFlags[] = {
      "keep the history of the prefix for at least this long, such as 365d"},
 };
 constexpr std::string_view kApplyDetails =
-    "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
-    "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
-    "one transaction, which fails if another client has put one of the keys since they were read.\n"
-    "--prune refuses empty inputs, and keeps keys with a lease or a TTL. The prefix must have no\n"
-    "table. "
-    "`keelctl get --tree PREFIX` prints keys in the same form.\n"
-    "\n"
+    "Nested maps become key paths such as db/host, and a list is stored as JSON in one key. In a\n"
+    "directory, db.yaml sets the keys under db/, and a file of any other type is one key. All\n"
+    "changes are one transaction, which fails if another client has put one of the keys since\n"
+    "they were read.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease or a TTL. The prefix must not\n"
+    "contain a table. `keelctl get --tree PREFIX` prints keys in the same form.\n\n"
     "Example:\n"
     "  keelctl apply -f app.yaml --prefix app/ --prune --dry-run\n";
 

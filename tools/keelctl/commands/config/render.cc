@@ -164,7 +164,7 @@ class Renderer {
   bool RenderFromCache(const Status& cause) {
     context_.terminal().Note("starting from the cache: " + std::string(cause.message()));
     may_use_cache_ = false;
-    Status status = NotFound("it has only a candidate that is no longer on offer");
+    Status status = NotFound("it has only a candidate that is no longer offered to this instance");
     for (const keel::Offer& version : good_.InOrder()) {
       // The newest lists are better, unless they have an instance that the check refuses.
       for (const bool uses_cached_lists : {false, true}) {
@@ -340,14 +340,13 @@ constexpr std::string_view kRenderDetails =
     "KEY:FILE writes the value of a key to a file; the file - is standard output. All keys come\n"
     "from one revision, and each file is replaced atomically. After an error, such as a missing\n"
     "key, the old files stay. The program gets keelctl's signals, and keelctl ends with its exit\n"
-    "code. A --check that fails is repeated; a --reload is not.\n"
+    "code. A failed --check is retried, but a failed --reload is not.\n"
     "With --prefix, a version that lacks a key or fails --check is reported as rejected.\n"
-    "A program that starts from the cache gets KEEL_FROM_CACHE=true.\n"
-    "\n"
+    "A program that starts from the cache gets KEEL_FROM_CACHE=true.\n\n"
     "A line of --format that has {address}, {host}, {ip}, {port}, {weight} or {id} is written\n"
     "once for each instance. Other lines are written once for each service, whose name is\n"
-    "{service}. Instances with the weight 0 are left out, and with {ip} those with a host name.\n"
-    "\n"
+    "{service}. Instances with weight 0 are left out. If you use {ip}, so are instances whose\n"
+    "address is a host name.\n\n"
     "Examples:\n"
     "  keelctl render app/config:/etc/app.conf --reload 'systemctl reload app'\n"
     "  keelctl render --service orders:/etc/nginx/orders.servers --format 'server {address};' \\\n"
@@ -357,7 +356,7 @@ constexpr std::string_view kRenderDetails =
 const Registration kRenderCommand(
     heading::kConfig, 20,
     {{"render", "[options] [<key>:<file>]... [-- program]",
-      "Keeps files and a program's environment in step with keys and services", RunRender,
+      "Keeps files and environment variables in sync with keys and services", RunRender,
       kRenderDetails, kRenderFlags}});
 
 }  // namespace

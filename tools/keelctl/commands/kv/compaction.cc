@@ -27,7 +27,7 @@ constexpr Flag kCompactionFlags[] = {{"physical", 0, FlagKind::kSwitch, "false",
 
 const Registration kCompactionCommand(heading::kHistory, 40,
                                       {{"compaction", "[options] <revision or moment>",
-                                        "Deletes the history before a revision or moment",
+                                        "Deletes the history before a revision or time",
                                         RunCompaction, kMomentDetails, kCompactionFlags}});
 
 }  // namespace

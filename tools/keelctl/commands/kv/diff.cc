@@ -52,10 +52,11 @@ constexpr Flag kDiffFlags[] = {
     kKeyFileFlag,
 };
 
-const Registration kDiffCommand(heading::kHistory, 20,
-                                {{"diff", "<prefix> --from <moment> [--to <moment>] [options]",
-                                  "Shows how the keys under a prefix differ between two moments",
-                                  RunDiff, kMomentDetails, kDiffFlags}});
+const Registration kDiffCommand(
+    heading::kHistory, 20,
+    {{"diff", "<prefix> --from <moment> [--to <moment>] [options]",
+      "Shows how the keys under a prefix differ between two points in time", RunDiff,
+      kMomentDetails, kDiffFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

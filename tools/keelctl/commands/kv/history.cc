@@ -156,7 +156,9 @@ ExitCode PrintKept(CommandContext& context, const std::vector<keel::KeptPrefix>&
                  .Raw("start", AddOrigin(start, JsonObject()).End())
                  .End());
   }
-  const auto simple = [&] { return all.empty() ? "no prefix is kept\n" : table.DrawPlain(); };
+  const auto simple = [&] {
+    return all.empty() ? "no prefix has its history kept\n" : table.DrawPlain();
+  };
   return context.Print(Show(context.style(), {simple, [&] { return json.End() + "\n"; }}));
 }
 
@@ -233,17 +235,15 @@ constexpr std::string_view kHistoryDetails =
     "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
 constexpr Flag kHistoryKeepFlags[] = {
     {"for", 0, FlagKind::kDuration, "0", "keep changes up to this age, such as 365d"},
-    {"versions", 0, FlagKind::kInteger, "0",
-     "keep the last so many revisions that changed the prefix"},
+    {"versions", 0, FlagKind::kInteger, "0", "keep the last N revisions that changed the prefix"},
     {"off", 0, FlagKind::kSwitch, "false",
-     "end it, and delete the changes before the last compaction"},
-    {"yes", 'y', FlagKind::kSwitch, "false", "lower or end the limits without asking"},
+     "stop keeping the history, and delete the changes before the last compaction"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "lower or remove the limits without asking"},
 };
 constexpr std::string_view kHistoryKeepDetails =
-    "history, diff, undo and the console then reach that far back. With both limits, a change "
-    "stays\n"
-    "while either covers it. Without arguments, the command lists the kept prefixes.\n"
-    "\n"
+    "Compaction then keeps these changes, so that history, diff, undo and the console can use\n"
+    "them. If you set both limits, a change is kept while it is within either one. Without\n"
+    "arguments, the command lists the kept prefixes.\n\n"
     "Example:\n"
     "  keelctl history keep config/ --for 365d\n";
 
@@ -252,7 +252,7 @@ const Registration kHistoryCommands(
     {{"history", "[options] <key or prefix>", "Shows who changed keys, when, and how", RunHistory,
       kHistoryDetails, kHistoryFlags},
      {"history keep", "[<prefix> --for <duration> | --versions <number> | --off]",
-      "Keeps the history of a prefix beyond compactions", RunHistoryKeep, kHistoryKeepDetails,
+      "Protects the history of a prefix from compaction", RunHistoryKeep, kHistoryKeepDetails,
       kHistoryKeepFlags}});
 
 }  // namespace

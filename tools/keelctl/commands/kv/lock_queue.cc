@@ -39,8 +39,8 @@ Result<std::string> ChooseQueue(CommandContext& context) {
   if (!other.ok()) return other.status();
   if (other->kvs().empty()) return name;
   return FailedPrecondition("a client of Keel's libraries uses the name " + Quote(name) +
-                            ", with other keys than etcdctl's: pass --library-layout to share the "
-                            "name with that client, or --library-layout=false to ignore it");
+                            ", with different keys than etcdctl's: pass --library-layout to share "
+                            "the name with that client, or --library-layout=false to ignore it");
 }
 
 void WarnOfKeyWithoutLease(CommandContext& context, const std::string& queue) {

@@ -20,7 +20,7 @@ inline constexpr Limits kForever = {.timeout_us = 0};
 
 inline constexpr Flag kLibraryLayoutFlag = {
     "library-layout", 0, FlagKind::kSwitch, "false",
-    "share the name with Keel's libraries instead of etcdctl"};
+    "use the same keys as Keel's client libraries, instead of those of etcdctl"};
 // Returns the name of the queue for the first argument. The two layouts do not exclude each other,
 // so the user must choose if a library uses the name.
 [[nodiscard]] Result<std::string> ChooseQueue(CommandContext& context);

@@ -64,7 +64,7 @@ class Drawing {
  private:
   const PrefixTree::DrawOptions& options_;
   const uint64_t all_bytes_;
-  Table table_{.heading = {"PREFIX", "KEYS", "BYTES", "PART", "LARGEST", "WRITES"}};
+  Table table_{.heading = {"PREFIX", "KEYS", "BYTES", "SHARE", "LARGEST", "WRITES"}};
 };
 
 }  // namespace

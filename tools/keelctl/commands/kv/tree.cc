@@ -98,10 +98,10 @@ ExitCode RunTree(CommandContext& context) {
 constexpr Flag kTreeFlags[] = {
     {"depth", 0, FlagKind::kInteger, "2", "how many levels to show"},
     {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
-    {"rows", 0, FlagKind::kInteger, "20", "the most entries to show for one level"},
+    {"rows", 0, FlagKind::kInteger, "20", "the maximum number of entries on one level"},
     {"by-size", 0, FlagKind::kSwitch, "false", "sort by size instead of by name"},
     {"watch-for", 0, FlagKind::kDuration, "0",
-     "count only the puts and deletes of this coming time as WRITES"},
+     "watch for this long, and count only the puts and deletes in that time as WRITES"},
 };
 
 const Registration kTreeCommand(heading::kKeys, 80,

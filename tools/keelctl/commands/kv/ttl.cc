@@ -67,8 +67,8 @@ ExitCode RunTtl(CommandContext& context) {
 }
 
 constexpr std::string_view kTtlDetails =
-    "Prints the remaining time, or `none`. With a time such as 30m, the key first gets that TTL\n"
-    "instead of its TTL or lease. `keelctl put --ignore-value <key>` removes the TTL.\n";
+    "Prints the remaining time, or `none`. If you give a time such as 30m, it replaces the key's\n"
+    "TTL or lease. `keelctl put --ignore-value <key>` removes the TTL.\n";
 
 const Registration kTtlCommand(heading::kKeys, 50,
                                {{"ttl", "<key> [new TTL]", "Shows or renews the TTL of a key",

@@ -289,7 +289,8 @@ constexpr Flag kUndoFlags[] = {
     kToTimeFlag,
     kToRevisionFlag,
     {"until", 0, FlagKind::kText, "now", "undo only the changes up to this moment"},
-    {"revision", 0, FlagKind::kInteger, "0", "undo only this revision; without a key, all of it"},
+    {"revision", 0, FlagKind::kInteger, "0",
+     "undo only this revision; without a key, undo all of its changes"},
     {"dry-run", 0, FlagKind::kSwitch, "false", "show the whole preview, and write nothing"},
     {"yes", 'y', FlagKind::kSwitch, "false", "write without asking"},
     {"force", 0, FlagKind::kSwitch, "false",
@@ -300,16 +301,18 @@ constexpr Flag kUndoFlags[] = {
     kKeyFileFlag,
 };
 constexpr std::string_view kUndoDetails =
-    "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
-    "the undo can be undone. It writes only keys that differ between --to and --until, and lists\n"
-    "those that it leaves alone: keys that were changed again, keys with leases, and rows that a\n"
-    "unique index refuses. The exit code is 1 if the preview did not list all of them.\n"
-    "An argument that ends in / is a prefix. Use --prefix for any other: app also covers apple/.\n";
+    "Shows a preview, asks for confirmation, and writes the old values as a new revision. So\n"
+    "watchers see the undo, and you can undo it too.\n"
+    "Only keys that differ between --to and --until are written. The command skips and lists\n"
+    "keys that were changed again later, keys with leases, and rows that would violate a unique\n"
+    "index. The exit code is 1 if it skips a key that the preview did not list as skipped.\n"
+    "An argument that ends in / is a prefix. Use --prefix for any other prefix, but note that\n"
+    "--prefix app also matches apple/.\n";
 
 const Registration kUndoCommand(
     heading::kHistory, 30,
     {{"undo", "<key or prefix> --to <moment> | --revision <number> [options]",
-      "Brings back the old contents of keys, after a preview", RunUndo, kUndoDetails, kUndoFlags}});
+      "Rolls keys back to earlier values, after a preview", RunUndo, kUndoDetails, kUndoFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

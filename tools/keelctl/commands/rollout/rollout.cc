@@ -144,7 +144,7 @@ Result<api::ReleaseAdoption> AwaitAdoption(CommandContext& context, const std::s
       const Term term(config->header().raft_term());
       if (disruptions.OnRead(term, gap) && soak_end.has_value() && *soak_end < settled) {
         if (now >= deadline)
-          return Unavailable("the cluster was too unsteady to show a crash within --timeout");
+          return Unavailable("the cluster was too unstable to show a crash within --timeout");
         context.terminal().Note("A failover or a pause can hide a crash. Watching for longer.");
         soak_end = settled;
       }
@@ -403,9 +403,9 @@ constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
 constexpr Flag kRolloutSoakFlag = {
     "soak", 0, FlagKind::kDuration, "15s",
     "with --wait, watch the instances for this long; a crash shows after 10s"};
-constexpr Flag kDespiteRejectionFlag = {
-    "force", 0, FlagKind::kSwitch, "false",
-    "go on although instances reject the candidate, are unhealthy, have stopped, or do not run it"};
+constexpr Flag kDespiteRejectionFlag = {"force", 0, FlagKind::kSwitch, "false",
+                                        "continue even if instances reject the candidate, are "
+                                        "unhealthy, have stopped, or do not run it"};
 
 constexpr Flag kRolloutStartFlags[] = {
     kRolloutPrefixFlag,
@@ -422,10 +422,10 @@ constexpr Flag kRolloutStartFlags[] = {
     kConfigDepthFlag,
 };
 constexpr std::string_view kRolloutStartDetails =
-    "The candidate is the config as `keelctl apply` would leave it. An instance is chosen if it\n"
-    "fits --percent and every --label; the same flags always choose the same instances. Other\n"
-    "clients see the candidate only after `rollout promote`.\n"
-    "\n"
+    "The new config is called the candidate. It has the keys that `keelctl apply` would leave.\n"
+    "An instance is chosen if it falls within --percent and matches every --label; the same\n"
+    "flags always choose the same instances. Other clients see the candidate only after `rollout\n"
+    "promote`.\n\n"
     "Example:\n"
     "  keelctl rollout start -f shop.yaml --prefix config/shop/ --percent 10 --wait -m 'raise the "
     "limit'\n"
@@ -443,15 +443,15 @@ constexpr Flag kRolloutAbortFlags[] = {
 const Registration kRolloutCommands(
     heading::kConfig, 30,
     {{"rollout start", "--prefix <prefix> -f <file> [options]",
-      "Gives a candidate for a config to some instances", RunRolloutStart, kRolloutStartDetails,
-      kRolloutStartFlags},
-     {"rollout widen", "--prefix <prefix> [options]", "Gives the candidate to more instances",
+      "Starts a canary release of a new config to some instances", RunRolloutStart,
+      kRolloutStartDetails, kRolloutStartFlags},
+     {"rollout widen", "--prefix <prefix> [options]", "Sends the candidate to more instances",
       RunRolloutWiden, "", kRolloutWidenFlags},
      {"rollout promote", "--prefix <prefix> [options]",
       "Makes the candidate the config of all instances", RunRolloutPromote, "",
       kRolloutPromoteFlags},
      {"rollout abort", "--prefix <prefix> [options]",
-      "Ends a release, and takes the candidate back", RunRolloutAbort, "", kRolloutAbortFlags}},
+      "Aborts a release, and rolls its instances back", RunRolloutAbort, "", kRolloutAbortFlags}},
     "Staged releases of config");
 
 }  // namespace

@@ -103,7 +103,7 @@ Status ShowOneConfig(CommandContext& context, const std::string& prefix) {
 }
 
 Status ShowAllConfigs(CommandContext& context) {
-  Table table{.heading = {"PREFIX", "VERSION", "GOES TO", "NOTE"}};
+  Table table{.heading = {"PREFIX", "VERSION", "TARGETS", "NOTE"}};
   JsonArray json;
   const std::string family = releases::kReleasesPrefix;
   for (const auto& entry : context.calls().client().List(keel::KeyRange::Prefix(family))) {
@@ -139,10 +139,11 @@ ExitCode RunRolloutStatus(CommandContext& context) {
 
 constexpr Flag kRolloutStatusFlags[] = {kRolloutPrefixFlag};
 
-const Registration kRolloutStatusCommand(heading::kConfig, 40,
-                                         {{"rollout status", "[--prefix <prefix>]",
-                                           "Shows releases, and how the instances take them",
-                                           RunRolloutStatus, "", kRolloutStatusFlags}});
+const Registration kRolloutStatusCommand(
+    heading::kConfig, 40,
+    {{"rollout status", "[--prefix <prefix>]",
+      "Shows releases, and how many instances run or reject each", RunRolloutStatus, "",
+      kRolloutStatusFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

@@ -299,7 +299,7 @@ Status RemoveApp(CommandContext& context) {
     KEEL_RETURN_IF_ERROR(found.status());
     if (std::ranges::count(found->roles(), role.role()) == 0) {
       return FailedPrecondition("the user " + name +
-                                " is no application: use `keelctl user delete`");
+                                " is not an application: use `keelctl user delete`");
     }
     pb::AuthUserDeleteRequest user;
     user.set_name(name);
@@ -320,14 +320,14 @@ constexpr Flag kAppAddFlags[] = {
     {"read-only", 0, FlagKind::kSwitch, "false", "the application may not change these keys"},
     {"config", 0, FlagKind::kList, "", "the prefixes of its live config, which it may only read"},
     {"service", 0, FlagKind::kList, "",
-     "the services as which it registers; it can then find all services"},
+     "the service names that it may register; it can then discover all services"},
     {"standby", 0, FlagKind::kSwitch, "false",
-     "the login is for `standby follow`: it may read everything, and fence this cluster"},
+     "create a login for `standby follow`, which may read everything and fence this cluster"},
     {"dir", 0, FlagKind::kText, "", "the directory for its credentials; by default its name"},
     {"new-password", 0, FlagKind::kSwitch, "false", "replace the password of an existing user"},
     {"keep-old", 0, FlagKind::kSwitch, "false",
-     "with --new-password: the one in --dir stays valid too"},
-    {"drop-old", 0, FlagKind::kSwitch, "false", "end the password that --keep-old has kept"},
+     "with --new-password: keep the old password in --dir valid too"},
+    {"drop-old", 0, FlagKind::kSwitch, "false", "revoke the old password that --keep-old has kept"},
 };
 constexpr std::string_view kAppAddDetails =
     "Makes a user with a random password, and the role app-NAME for its data, config and "
@@ -343,7 +343,7 @@ const Registration kAppCommand(
       RunAppAdd, kAppAddDetails, kAppAddFlags},
      {"app list", "", "Lists the applications", RunAppList},
      {"app remove", "<name>", "Deletes the user and the role of an application", RunAppRemove}},
-    "The access of applications");
+    "Users, roles and credentials for applications");
 
 }  // namespace
 }  // namespace keel::ctl

@@ -46,11 +46,10 @@ class ClusterInit {
     KEEL_RETURN_IF_ERROR(host_->WriteRestoreNote(note));
     PrintAdvice(context_, host_->DescribeUse() + "\n");
     if (needs_key && files_.Exists(key_path_).value_or(false)) {
-      PrintAdvice(
-          context_,
-          "Move the recovery key " + key_path_ +
-              " to a safe place away from these hosts.\n"
-              "It is all that you must keep: after a disaster, only it opens the backups.\n\n");
+      PrintAdvice(context_, "Move the recovery key " + key_path_ +
+                                " to a safe place away from these hosts.\n"
+                                "It is all that you must keep: after a disaster, you cannot "
+                                "decrypt the backups without it.\n\n");
     }
     return Invite();
   }
@@ -138,7 +137,7 @@ class ClusterInit {
       if (!left.ok()) {
         context_.terminal().Note(
             std::string("warning: ") +
-            (now.is_sealed() ? "this member lacks the key of the backups"
+            (now.is_sealed() ? "this member lacks the backup encryption key"
                              : "new backups lack this CA") +
             ": if `keelctl doctor` says so too, run `keelctl cluster init --recovery-key FILE`");
         return {};
@@ -186,11 +185,12 @@ constexpr Flag kCaFlags[] = {
 };
 const std::vector<Flag> kClusterInitFlags = JoinFlags({kHostFlags, kCaFlags});
 constexpr std::string_view kClusterInitDetails =
-    "Makes the CA, installs and starts the service, switches on logins, writes your profile, and\n"
-    "prints the command for the other hosts, unless one has joined. You can repeat it: it starts\n"
-    "the member, finishes what is missing, and never replaces data. Flags after -- go to keeld.\n"
-    "With --recovery-key, a repeat also gives the backups a new key.\n"
-    "\n"
+    "Creates a certificate authority (CA), installs and starts the service, enables\n"
+    "authentication, and writes your keelctl profile. Until a second host has joined, it also\n"
+    "prints the join command. Flags after -- go to keeld.\n"
+    "It is safe to run again: it starts the member, finishes any missing steps, and never\n"
+    "replaces data. If you run it again with --recovery-key, it also rotates the backup\n"
+    "encryption key.\n\n"
     "  keelctl cluster init --address 10.0.0.1\n"
     "  keelctl cluster init --address 127.0.0.1:4001 --dir a\n";
 

@@ -99,7 +99,7 @@ Status KeepDataOrSetItAside(const CommandContext& context, Host* host, const std
   }
   KEEL_ASSIGN_OR_RETURN(const std::string aside, host->SetDataAside());
   context.terminal().Note("the old data is now in " + aside +
-                          "; delete it when the cluster is whole");
+                          "; delete it once all members are healthy");
   return {};
 }
 
@@ -201,7 +201,7 @@ void AwaitBackupKey(const CommandContext& context, const Host& host) {
     interrupt::SleepUntil(std::chrono::steady_clock::now() + kJoinRetryInterval);
   }
   context.terminal().Note(
-      "warning: no member has sent the key of the backups: run `keelctl doctor`");
+      "warning: no member has sent the backup encryption key: run `keelctl doctor`");
 }
 
 Status JoinCluster(CommandContext& context) {
@@ -236,9 +236,8 @@ ExitCode RunClusterJoin(CommandContext& context) { return RunSetupCommand(contex
 
 constexpr Flag kJoinFlags[] = {
     {"token", 0, FlagKind::kText, "",
-     "the join token, which other users of this host can then see"},
-    {"token-file", 0, FlagKind::kText, "",
-     "a file with the join token; by default standard input has it"},
+     "the join token; other users of this host can see it in the process list"},
+    {"token-file", 0, FlagKind::kText, "", "a file with the join token (default: standard input)"},
     {"replace", 0, FlagKind::kText, "", "the name of a member whose disk or host is lost"},
     {"read-replica", 0, FlagKind::kSwitch, "false", "serve clients, but never vote"},
     kDropEncryptionFlag,

@@ -71,10 +71,11 @@ constexpr std::string_view kClusterMoveDetails =
     "\n"
     "  keelctl cluster move a=10.0.1.1 b=10.0.1.2 c=10.0.1.3\n";
 
-const Registration kClusterMoveCommand(heading::kSetup, 25,
-                                       {{"cluster move", "<name>=<host>... [options]",
-                                         "Tells this member of new addresses", RunClusterMove,
-                                         kClusterMoveDetails, kClusterMoveFlags}});
+const Registration kClusterMoveCommand(
+    heading::kSetup, 25,
+    {{"cluster move", "<name>=<host>... [options]",
+      "Updates the addresses of members after their IP addresses change", RunClusterMove,
+      kClusterMoveDetails, kClusterMoveFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

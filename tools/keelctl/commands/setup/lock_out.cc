@@ -136,7 +136,7 @@ Status LockOut(CommandContext& context) {
                   access + kWhatItKnew);
   if (stolen != list.members().end()) {
     PrintAdvice(context, "\nThe member " + Printable(name) +
-                             " is removed, so its key and all join tokens no longer count.\n");
+                             " is removed, so its key and all join tokens are no longer valid.\n");
   }
   KEEL_RETURN_IF_ERROR(ChangeKeyAfterRemoval(context));
   if (stolen != list.members().end()) return {};
@@ -150,10 +150,11 @@ constexpr Flag kLockOutFlags[] = {
     {"recovery-key", 0, FlagKind::kText, "",
      "the file with the recovery key, from which the backups get a new key"}};
 
-const Registration kLockOutCommand(heading::kSetup, 27,
-                                   {{"cluster lock-out", "<name or id> --recovery-key <file>",
-                                     "Removes a stolen host, and lists what to check", RunLockOut,
-                                     "", kLockOutFlags}});
+const Registration kLockOutCommand(
+    heading::kSetup, 27,
+    {{"cluster lock-out", "<name or id> --recovery-key <file>",
+      "Removes a stolen or compromised host, and lists what to check", RunLockOut, "",
+      kLockOutFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

@@ -40,8 +40,9 @@ Result<uint64_t> ReplaceRecoveryKey(CommandContext& context, const std::string& 
   sealed.set_serial(old.serial());
   const Result<uint64_t> key_id = SaveWithNewKey(context.calls(), sealed, key);
   if (key_id.ok()) return key_id;
-  return DescribeWithContext(key_id.status(),
-                             "keep " + path + ", and repeat the command to see whether it counts");
+  return DescribeWithContext(
+      key_id.status(),
+      "keep " + path + ", and repeat the command to see whether the cluster has accepted it");
 }
 
 // A restore needs the CA under the new key too, which such a base has.

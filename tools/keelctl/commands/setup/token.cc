@@ -68,16 +68,16 @@ constexpr Flag kTokenCreateFlags[] = {
     {"token-file", 0, FlagKind::kText, "", "write the token to this file instead of printing it"},
 };
 constexpr std::string_view kTokenCreateDetails =
-    "A member has access to everything, so keep the token as secret as the password of root. It\n"
-    "also ends when a member is removed or replaced.\n";
+    "A member has access to everything, so keep the token as secret as the password of root.\n"
+    "Removing or replacing a member revokes all tokens.\n";
 
 const Registration kTokenCommands(
     heading::kSetup, 30,
-    {{"token create", "[options]", "Prints the command with which another host joins",
+    {{"token create", "[options]", "Creates a join token, and prints the command for the new host",
       RunTokenCreate, kTokenCreateDetails, kTokenCreateFlags},
      {"token list", "", "Lists the valid join tokens", RunTokenList},
-     {"token revoke", "<token or its id>", "Ends a join token", RunTokenRevoke}},
-    "The tokens with which hosts join the cluster");
+     {"token revoke", "<token or its id>", "Revokes a join token", RunTokenRevoke}},
+    "Join tokens, which let new hosts join the cluster");
 
 }  // namespace
 }  // namespace keel::ctl

@@ -147,7 +147,7 @@ ExitCode ConfirmAndDrop(CommandContext& context, const api::DropTableRequest& re
   if (!listed.ok()) return context.Fail(listed.status());
   const api::Table& table = listed->tables(0);
   if (must_be_queue && !table.has_queue()) {
-    return context.Fail(ExitCode::kError, table.name() + " is no queue: use keelctl table drop");
+    return context.Fail(ExitCode::kError, table.name() + " is not a queue: use keelctl table drop");
   }
   std::string what = (table.has_queue() ? "the queue " : "the table ") + table.name();
   if (request.has_index())

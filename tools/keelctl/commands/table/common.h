@@ -96,8 +96,9 @@ struct RowPage {
 [[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, api::QueryRequest query);
 inline constexpr Flag kPageLimitFlag = {"limit", 0, FlagKind::kInteger, "100",
                                         "show at most this many (0: all)"};
-inline constexpr Flag kCursorFlag = {"cursor", 0, FlagKind::kText, "",
-                                     "continue after the page that has printed this cursor"};
+inline constexpr Flag kCursorFlag = {
+    "cursor", 0, FlagKind::kText, "",
+    "show the next page, with the cursor that the previous page printed"};
 
 // Prints the page that --limit and --cursor choose. `to_columns` lays it out for people.
 [[nodiscard]] ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,

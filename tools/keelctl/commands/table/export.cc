@@ -21,7 +21,7 @@ Result<WrittenRows> ExportRowsToFile(CommandContext& context, const api::QueryRe
                                      RowFormatter::Options options, const std::string& path) {
   struct stat old = {};
   if (stat(path.c_str(), &old) == 0 && !S_ISREG(old.st_mode))
-    return FailedPrecondition(path + " is no regular file: leave out --output, and redirect");
+    return FailedPrecondition(path + " is not a regular file: leave out --output, and redirect");
   const std::string part = path + ".part";
   const int descriptor = open(part.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
   if (descriptor < 0) return LastFileError("could not create " + part);
@@ -87,9 +87,9 @@ constexpr Flag kTableExportFlags[] = {
     {"rev", 0, FlagKind::kInteger, "0", "export this revision, such as that of another export"},
 };
 constexpr std::string_view kTableExportDetails =
-    "All rows are those of one revision. The file gets its name only when it is complete.\n"
-    "The ids are in the column id, or in _id if the rows have a field of that name.\n"
-    "\n"
+    "The export is a consistent snapshot of one revision. The file appears only when it is\n"
+    "complete.\n"
+    "The ids are in the column id, or in _id if the rows have a field of that name.\n\n"
     "Example:\n"
     "  keelctl table export orders --output orders.csv\n";
 

@@ -83,16 +83,15 @@ constexpr Flag kFeedFlags[] = {
 constexpr std::string_view kFeedDetails =
     "Copies the tables, and then follows them until you stop it. Each SQL table has the columns\n"
     "id, data (jsonb) and revision. Every change arrives exactly once, and a query always sees a\n"
-    "state that Keel once had. The feed only reads from Keel, and goes on where it has stopped.\n"
-    "PostgreSQL's password comes from ~/.pgpass or PGPASSWORD.\n"
-    "\n"
+    "state that Keel once had. The feed only reads from Keel, and resumes where it stopped.\n"
+    "PostgreSQL's password comes from ~/.pgpass or PGPASSWORD.\n\n"
     "Example:\n"
     "  keelctl feed orders users --to postgresql:///reports\n"
     "  psql reports -c \"SELECT data->>'status', count(*) FROM keel.orders GROUP BY 1\"\n";
 
 const Registration kFeedCommand(heading::kTables, 30,
                                 {{"feed", "<table>... --to <database> [options]",
-                                  "Keeps tables in PostgreSQL equal to Keel's", RunFeed,
+                                  "Replicates tables to PostgreSQL (change data capture)", RunFeed,
                                   kFeedDetails, kFeedFlags}});
 
 }  // namespace

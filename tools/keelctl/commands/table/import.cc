@@ -185,21 +185,21 @@ ExitCode RunTableImport(CommandContext& context) {
 constexpr Flag kTableImportFlags[] = {
     kRowFormatFlag,
     {"new-ids", 0, FlagKind::kSwitch, "false",
-     "ignore the ids in the file, and give the rows the table's next numbers"},
+     "ignore the ids in the file, and give the rows auto-increment ids"},
     {"id-column", 0, FlagKind::kText, "",
      "the column with the ids (default: id); with '', all columns are fields"},
     {"type", 0, FlagKind::kList, "",
      "read a column of CSV as COLUMN=string, number, boolean, time or json; may be repeated"},
     {"name", 0, FlagKind::kText, "",
-     "a new name adds rows without ids once more, although they were imported before"},
+     "the name of this import; choose a new one to import the same rows without ids again"},
     kNoteFlag,
 };
 constexpr std::string_view kTableImportDetails =
-    "The file - is standard input. CSV needs a header. The rows keep the ids of the column id,\n"
-    "and without that column they get the table's next numbers. No stored row is changed.\n"
-    "The command names the line of each refused row, imports the others, and then exits with 1.\n"
-    "After an interruption, run the same command again: it adds no row twice.\n"
-    "\n"
+    "Use - to read standard input. A CSV file needs a header. The column id is the primary key;\n"
+    "without it, the rows get auto-increment ids. Existing rows are never changed.\n"
+    "If rows are refused, the command prints their line numbers, imports the rest, and exits\n"
+    "with 1.\n"
+    "After an interruption, run the same command again: it adds no row twice.\n\n"
     "Example:\n"
     "  keelctl table import orders orders.csv --type zip=string\n";
 

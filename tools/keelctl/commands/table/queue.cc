@@ -19,7 +19,8 @@ namespace {
 constexpr size_t kRetriedTasksPerTxn = 100;
 
 ExitCode PrintQueues(CommandContext& context, const api::TablesResponse& reply) {
-  Table columns{.heading = {"QUEUE", "READY", "LATER", "DEAD", "OLDEST", "ATTEMPTS", "BACKOFF"}};
+  Table columns{
+      .heading = {"QUEUE", "READY", "LATER", "DEAD", "LONGEST WAIT", "MAX ATTEMPTS", "BACKOFF"}};
   JsonArray json;
   for (const api::Table& table : reply.tables()) {
     if (!table.has_queue()) continue;
@@ -163,14 +164,15 @@ ExitCode RunQueueDrop(CommandContext& context) {
 
 constexpr Flag kQueueCreateFlags[] = {
     {"max-attempts", 0, FlagKind::kInteger, "0",
-     "attempts before a task becomes a dead letter (36 for a new queue: about a day)"},
+     "attempts before a task becomes a dead letter (default for a new queue: 36, which take about "
+     "a day)"},
     {"backoff", 0, FlagKind::kDuration, "0",
      "the wait after a task's first failure, which then doubles (1s for a new queue)"},
     kReviveFlag,
 };
 constexpr Flag kQueueEnqueueFlags[] = {
     kNoteFlag,
-    {"delay", 0, FlagKind::kDuration, "0", "the task is due only after this time"},
+    {"delay", 0, FlagKind::kDuration, "0", "hold the task back for this long"},
 };
 constexpr Flag kQueueDeadFlags[] = {kPageLimitFlag, kCursorFlag};
 constexpr Flag kQueueRetryFlags[] = {
@@ -188,7 +190,7 @@ const Registration kQueueCommands(
       RunQueueEnqueue, "", kQueueEnqueueFlags},
      {"queue dead", "<name> [options]", "Lists the dead letters, the oldest first", RunQueueDead,
       "", kQueueDeadFlags},
-     {"queue retry", "<name> <task>... | <name> --all", "Makes dead letters due again",
+     {"queue retry", "<name> <task>... | <name> --all", "Puts dead letters back into the queue",
       RunQueueRetry, "", kQueueRetryFlags},
      {"queue drop", "<name> [options]", "Drops a queue; its tasks stay as keys", RunQueueDrop, "",
       kQueueDropFlags}},

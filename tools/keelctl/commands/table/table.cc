@@ -275,7 +275,8 @@ constexpr std::string_view kTableCreateDetails =
     "Example:\n"
     "  keelctl table create orders --index user --index user,status --unique email\n";
 constexpr Flag kTableQueryFlags[] = {
-    {"order-by", 0, FlagKind::kText, "", "sort by this field, which is the next one of the index"},
+    {"order-by", 0, FlagKind::kText, "",
+     "sort by this field, which must follow the = fields in the index"},
     {"reverse", 0, FlagKind::kSwitch, "false", "begin with the last row"},
     {"fields", 0, FlagKind::kList, "", "show only these fields, separated by commas"},
     {"count", 0, FlagKind::kSwitch, "false", "print only the number of rows"},
@@ -283,17 +284,17 @@ constexpr Flag kTableQueryFlags[] = {
     kCursorFlag,
 };
 constexpr std::string_view kTableQueryDetails =
-    "Give values for the first fields of an index with =, and bounds for its next field with <,\n"
-    "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
-    "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
-    "number a string: 'zip=\"10115\"'. The value null finds the rows that lack the field.\n"
-    "With -w csv, the command prints all rows for a spreadsheet.\n"
-    "\n"
+    "Conditions must follow the order of an index: use = for its first fields, and <, <=, > or\n"
+    ">= for the field after them. Without a condition, the command lists the rows by their ids.\n"
+    "A value is parsed as JSON if possible, and is otherwise a string. To search for a string of\n"
+    "digits, put it in double quotes: 'zip=\"10115\"'. The value null finds the rows that lack\n"
+    "the field.\n"
+    "With -w csv, the command prints all rows for a spreadsheet.\n\n"
     "Example:\n"
     "  keelctl table query orders user=ann 'total>=5' --reverse --limit 20\n";
 constexpr Flag kTableInsertFlags[] = {
     kNoteFlag,
-    {"id", 0, FlagKind::kText, "", "the row's id, instead of the table's next number"},
+    {"id", 0, FlagKind::kText, "", "the row's id (default: the next auto-increment id)"},
 };
 constexpr Flag kTableUpdateFlags[] = {
     kNoteFlag,
@@ -319,7 +320,7 @@ const Registration kTableCommands(
      {"table list", "[name]", "Lists the tables with their indexes", RunTableList},
      {"table query", "<name> [field=value]... [options]", "Finds rows by an index", RunTableQuery,
       kTableQueryDetails, kTableQueryFlags},
-     {"table insert", "<name> <JSON object> [options]", "Adds a row, and prints its number",
+     {"table insert", "<name> <JSON object> [options]", "Inserts a row, and prints its id",
       RunTableInsert, "", kTableInsertFlags},
      {"table update", "<name> <id> [field=value]... [options]",
       "Changes some fields of a row, and prints it", RunTableUpdate, kTableUpdateDetails,

@@ -408,11 +408,11 @@ TEST(PrefixTree, CountsKeysAndBytesByLevel) {
   tree.Add("orders/1/b", {.keys = 1, .bytes = 20, .largest = 20, .writes = 1});
   tree.Add("users", {.keys = 1, .bytes = 10, .largest = 10, .writes = 1});
   EXPECT_EQ(tree.Draw({.root_name = "(all)"}),
-            "PREFIX       KEYS  BYTES  PART  LARGEST  WRITES\n"
-            "(all)        3     50 B   100%  20 B     4\n"
-            "├── orders/  2     40 B   80%   20 B     3\n"
-            "│   └── 1/   2     40 B   80%   20 B     3\n"
-            "└── users    1     10 B   20%   10 B     1\n");
+            "PREFIX       KEYS  BYTES  SHARE  LARGEST  WRITES\n"
+            "(all)        3     50 B   100%   20 B     4\n"
+            "├── orders/  2     40 B   80%    20 B     3\n"
+            "│   └── 1/   2     40 B   80%    20 B     3\n"
+            "└── users    1     10 B   20%    10 B     1\n");
 }
 
 TEST(PrefixTree, ALeadingSeparatorBelongsToTheFirstName) {

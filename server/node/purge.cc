@@ -1,6 +1,7 @@
 #include "server/node/purge.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "server/node/storage/member_files.h"
@@ -19,13 +20,16 @@ Result<std::vector<std::string>> ListOtherCopies(FileSystem* files, std::string 
         name.starts_with(kSetAsidePrefix))
       paths.push_back(directory + "/" + name);
   }
-  // The member may not be allowed to list its parent.
-  const std::string own_name = directory.substr(directory.rfind('/') + 1);
-  for (const std::string& name :
-       files->List(DirectoryOf(directory)).value_or(std::vector<std::string>())) {
-    if (name.starts_with(own_name + "." + kSetAsidePrefix))
-      paths.push_back(directory + name.substr(own_name.size()));
-  }
+  // The Helm chart keeps a removed member beside the directory. After a second takeover, the files
+  // of the first one are in the parent.
+  const std::string parent = DirectoryOf(directory);
+  const auto exists = [files](const std::string& path) {
+    return files->Exists(path).value_or(false);
+  };
+  std::vector<std::string> outside = {directory + ".removed"};
+  if (parent != directory && exists(parent + "/vote") && exists(parent + "/" + kEtcdGuardName))
+    outside.insert(outside.end(), {parent + "/kv", parent + "/wal", parent + "/" + kOldEtcdName});
+  std::ranges::copy_if(outside, std::back_inserter(paths), exists);
   return paths;
 }
 

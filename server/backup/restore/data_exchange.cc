@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "base/fs/read_file.h"
@@ -20,17 +21,36 @@ namespace {
 
 constexpr char kVersionFile[] = "VERSION";
 
-// The plan has these lines: "beside" or "inside", the time, and the names of the old entries.
-constexpr size_t kPlanHeadLines = 2;
+// The plan has these lines: the time, and the names of the old entries.
+constexpr size_t kPlanHeadLines = 1;
 
 bool EntryExists(const std::string& path) {
   struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
-bool StaysInPlace(const std::string& name) {
-  return name == "next" || name == "LOCK" || name == "lost+found" || name == node::kOldEtcdName ||
-         name == node::kEtcdGuardName || name.starts_with(node::kSetAsidePrefix);
+// Operators delete the old member later. So their own files, such as backups, must not move with
+// it.
+bool StaysInPlace(std::string_view name) {
+  constexpr std::string_view kEntriesOfMember[] = {kVersionFile,
+                                                   "member",
+                                                   "vote",
+                                                   "stopped",
+                                                   "forced",
+                                                   "applying",
+                                                   "wal",
+                                                   "kv",
+                                                   "keys",
+                                                   "tls",
+                                                   "endpoints",
+                                                   "rehearsal",
+                                                   "disk_was_low",
+                                                   "start_reserve",
+                                                   "keel-takeover",
+                                                   "backup-keys",
+                                                   node::kRestoringName};
+  if (name.ends_with(".new")) name.remove_suffix(4);
+  return std::ranges::count(kEntriesOfMember, name) == 0;
 }
 
 // The user of keeld can write the plan, so it must not lead root out of the directory.
@@ -43,7 +63,7 @@ std::vector<std::string> ReadExchangePlan(const std::string& path) {
 }
 
 std::string AsideFolder(const std::string& directory, const std::vector<std::string>& plan) {
-  return directory + (plan[0] == "beside" ? "." : "/") + node::kSetAsidePrefix + plan[1];
+  return directory + "/" + node::kSetAsidePrefix + plan[0];
 }
 
 // A rename does not leave its mount, even for another one of the same file system.
@@ -126,12 +146,12 @@ bool DataExchange::IsCommitted() {
 }
 
 Result<std::string> DataExchange::Commit(const Clock& clock) {
-  const bool fits_beside =
-      !IsMountPoint(directory_) && ::access(DirectoryOf(directory_).c_str(), W_OK) == 0;
-  std::vector<std::string> plan = {fits_beside ? "beside" : "inside", NameOfNow(clock)};
-  while (EntryExists(AsideFolder(directory_, plan))) plan[1] += "+";
+  std::vector<std::string> plan = {NameOfNow(clock)};
+  while (EntryExists(AsideFolder(directory_, plan))) plan[0] += "+";
   KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(directory_));
-  std::erase_if(names, StaysInPlace);
+  std::erase_if(names, [this](const std::string& name) {
+    return StaysInPlace(name) && (name == "LOCK" || !EntryExists(next() + "/" + name));
+  });
   std::partition(names.begin(), names.end(),
                  [](const std::string& name) { return name == kVersionFile; });
   plan.insert(plan.end(), names.begin(), names.end());
@@ -150,7 +170,7 @@ Result<std::string> DataExchange::Commit(const Clock& clock) {
 
 Status DataExchange::MakeMoves() {
   const std::vector<std::string> plan = ReadExchangePlan(PlanPath());
-  if (plan.empty()) return FailedPrecondition(directory_ + " has a file with an unusual name");
+  if (plan.empty()) return FailedPrecondition(directory_ + " has no member to set aside");
   const std::string aside = AsideFolder(directory_, plan);
   const auto move = [this](const std::string& name, const std::string& from,
                            const std::string& to) {
@@ -159,7 +179,7 @@ Status DataExchange::MakeMoves() {
     return files_.SyncDirectory(from);
   };
   if (!EntryExists(aside)) KEEL_RETURN_IF_ERROR(files_.CreateDirectory(aside));
-  KEEL_RETURN_IF_ERROR(node::SyncParentOf(&files_, aside));
+  KEEL_RETURN_IF_ERROR(files_.SyncDirectory(directory_));
   for (const std::string& name : std::span(plan).subspan(kPlanHeadLines)) {
     if (!EntryExists(aside + "/" + name)) KEEL_RETURN_IF_ERROR(move(name, directory_, aside));
   }

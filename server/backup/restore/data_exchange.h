@@ -1,10 +1,10 @@
 // Replaces the member in a data directory, and keeps its files.
 //
-// The new member is built in DIRECTORY/next. The directory may be a mount point, so its entries are
-// moved one by one: the old ones to DIRECTORY.before-TIME, or to DIRECTORY/before-TIME if that
-// would be on another file system. The move of the old VERSION commits the exchange. keeld refuses
-// to start from then until the new VERSION is in place, and after a crash Finish() makes the
-// remaining moves. The calls block; one thread at a time may make them.
+// The new member is built in DIRECTORY/next. The directory may be a mount point, so the old
+// member's entries are moved one by one, to DIRECTORY/before-TIME. Other files stay where they are.
+// The move of the old VERSION commits the exchange. keeld refuses to start from then until the new
+// VERSION is in place, and after a crash Finish() makes the remaining moves. The calls block; one
+// thread at a time may make them.
 #pragma once
 
 #include <memory>
@@ -33,7 +33,7 @@ class DataExchange {
   DataExchange& operator=(const DataExchange&) = delete;
 
   [[nodiscard]] std::string next() const { return directory_ + "/next"; }
-  // Returns the folder of the old files. If next() was not made, the directory ends up empty.
+  // Returns the folder of the old files. If next() was not made, no member remains.
   [[nodiscard]] Result<std::string> Commit(const Clock& clock);
 
  private:

@@ -155,11 +155,12 @@ def test_it_asks_first_needs_root_and_names_the_copies_that_stay(keeld):
         assert "permission denied" in keelctl(cluster, "purge", "--yes", "--user=ann:a").stderr
         assert "carts/" in run(cluster, "history", "carts/", "--user=root:r")
 
-        aside = member.data_dir.with_name("n1.before-2027")
-        aside.mkdir()
+        copies = [member.data_dir / "before-2027", member.data_dir.with_name("n1.removed")]
+        for copy in copies:
+            copy.mkdir()
         purged, remaining = purge(cluster, "--user=root:r", code=CODES["error"])
         assert (purged, set(remaining)) == ([], {("member", "n1"), ("kept-history", "config/"), ("standby", "site")})
-        assert str(aside) in remaining["member", "n1"]
+        assert all(str(copy) in remaining["member", "n1"] for copy in copies)
         assert erased.find(member.data_dir) == set()
         assert kept.find(member.data_dir) == kept.all
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.settings import program_path
-from tests.support.site import ENVIRONMENT, keelctl
+from tests.support.site import ENVIRONMENT, keelctl, wait_until_archived
 
 
 def revision_of_put(host, key, value):
@@ -24,7 +24,7 @@ def value_of(host, key):
 
 
 def set_aside(host):
-    return sorted(path.name.partition("-")[0] for path in host.folder.glob("*before-*"))
+    return sorted(str(path.relative_to(host.folder)).partition("-")[0] for path in host.folder.glob("**/before-*"))
 
 
 def test_the_operator_must_say_what_the_restore_is(site):
@@ -59,11 +59,11 @@ def test_the_host_with_the_newest_writes_is_named_and_the_other_one_joins_it(sit
     said = keelctl("restore", "--replace", f"--dir={ahead.folder}")
     assert "from the disk of this host" in said and "every write that the old cluster acknowledged" in said
     assert value_of(ahead, "k") == "newest" and revision_of_put(ahead, "k", "later") > old_revision + 10**9
-    assert set_aside(ahead) == ["before", "data.before"] and next(ahead.folder.glob("before-*/ca/member.key")).read_text() == old_key
+    assert set_aside(ahead) == ["before", "data/before"] and next(ahead.folder.glob("before-*/ca/member.key")).read_text() == old_key
     ahead.restore("--replace", fails="takes writes")
     behind.restore("--replace", fails="takes writes")
     behind.join(ahead.invite())
-    assert value_of(behind, "k") == "later" and set_aside(behind) == ["before", "data.before"]
+    assert value_of(behind, "k") == "later" and set_aside(behind) == ["before", "data/before"]
 
 
 def test_a_join_keeps_the_data_of_a_cluster_that_was_not_replaced(site):
@@ -89,13 +89,18 @@ def test_a_surviving_disk_is_shared_and_stays_usable(site):
     for host in (a, b, c):
         host.kill()
     before = {path.relative_to(a.folder / "data"): path.read_bytes() for path in (a.folder / "data").rglob("*") if path.is_file()}
+    own_files = [a.folder / "data/nightly.keel", a.folder / "data/backups/file"]
+    for path in own_files:
+        path.parent.mkdir(exist_ok=True)
+        path.write_text("the operator's own")
     assert "were raised" not in a.restore("--replace", "--skip-ids=0")
+    assert all(path.exists() for path in own_files)
     assert value_of(a, "in the store") == value_of(a, "in the log") == large.strip()
-    aside, = a.folder.glob("data.before-*")
+    aside, = a.folder.glob("data/before-*")
     a.ctl("put", "after", large)
     a.kill()
     assert all((aside / path).read_bytes() == old for path, old in before.items() if path.name != "LOCK")
-    assert {path.stat().st_ino for path in aside.rglob("*.values")} & {path.stat().st_ino for path in (a.folder / "data").rglob("*.values")}
+    assert {path.stat().st_ino for path in aside.rglob("*.values")} & {path.stat().st_ino for path in (a.folder / "data/kv").rglob("*.values")}
     shutil.rmtree(aside)
     a.init()
     assert value_of(a, "in the store") == value_of(a, "after") == large.strip()
@@ -162,7 +167,7 @@ def test_a_repeat_finishes_only_the_same_unfinished_restore(site):
     b.restore(*real, "--timeout=1us", fails="keeps trying")
     wait_for("it serves", lambda: "event=ready" in b.log().rpartition("event=starting")[2], 120)
     b.restore(*real, "--read-only", fails="takes writes")
-    assert "keelctl cluster join" in b.restore(*real) and set_aside(b).count("data.before") == 2
+    assert "keelctl cluster join" in b.restore(*real) and set_aside(b).count("data/before") == 2
     assert (b.folder / "ca.pem").read_text() == (a.folder / "ca.pem").read_text()
     b.restore(*real, fails="takes writes")
 
@@ -190,7 +195,7 @@ def test_a_restore_that_is_killed_at_any_move_loses_nothing(site):
     for number in (first + 1, *range(first, last + 1, 2)):
         assert restore_under_strace("-e", f"inject=/^rename:signal=KILL:when={number}") != 0
         a.restore("--replace")
-        assert value_of(a, "k") == "v" and set_aside(a).count("data.before") == 1, moves[number - 1]
+        assert value_of(a, "k") == "v" and set_aside(a).count("data/before") == 1, moves[number - 1]
 
 
 def test_of_two_hosts_that_restore_at_once_one_gives_way(site):
@@ -244,17 +249,20 @@ def test_a_drill_is_not_taken_for_the_cluster(site):
     assert value_of(drill, "k") == "drill"
 
 
-@pytest.mark.parametrize("had_plain_archive", [False, True])
-def test_an_old_snapshot_does_not_take_back_the_archive_or_its_encryption(site, had_plain_archive):
+@pytest.mark.parametrize("had_plain_archive, backup", [(False, "saved"), (True, "saved"), (True, "plain")])
+def test_an_old_backup_does_not_take_back_the_archive_or_its_encryption(site, had_plain_archive, backup):
     a, = site.start("a")
     if had_plain_archive:
         (site.folder / "plain").mkdir()
         a.ctl("settings", "set", "archive", site.folder / "plain", "--plain")
+        wait_for("the archive has a base", lambda: any((site.folder / "plain").rglob("base-*")), 120)
     revision = revision_of_put(a, "k", "saved")
     a.ctl("snapshot", "save", site.folder / "saved")
+    if backup == "plain":
+        wait_until_archived(a, site.folder / "plain", revision_of_put(a, "k", "a mistake"))
     archive = site.start_archive(a)
     a.kill()
-    assert f"archives to {archive}" in a.restore(site.folder / "saved", "--replace", f"--to={revision}")
+    assert f"archives to {archive}" in a.restore(site.folder / backup, "--replace", f"--to={revision}")
     site.wait_until_archived(a, revision_of_put(a, "k", "later"))
     keelctl("restore", archive, "--drill", "--dry-run", fails="encrypted")
 

@@ -232,7 +232,9 @@ void Evidence::AddPredecessors(restore::RestoreOptions* options) const {
 
 std::optional<restore::ArchiveSetting> Evidence::FindLaterArchive(
     const RestoreSource& chosen) const {
-  if (chosen.kind != RestoreSource::Kind::kSnapshot || !wishes_.goes_back) return std::nullopt;
+  const BackupSource* const own = BackupOf(chosen);
+  if (own == nullptr || !wishes_.goes_back || (own->is_archive() && !own->archive().has_left))
+    return std::nullopt;
   for (const auto& backup : backups_) {
     if (!backup->is_archive() || backup->archive().has_left) continue;
     const backup::Catalogue& catalogue = backup->archive().catalogue();

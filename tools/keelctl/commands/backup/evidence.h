@@ -50,7 +50,7 @@ class Evidence {
   [[nodiscard]] BackupSource* NamedBackup() const;
   // Adds what the new cluster must know of the others: their ids, revisions and archives.
   void AddPredecessors(restore::RestoreOptions* options) const;
-  // An old snapshot may be from before the archive was switched on, moved or encrypted.
+  // An old backup may be from before the archive was switched on, moved or encrypted.
   [[nodiscard]] std::optional<restore::ArchiveSetting> FindLaterArchive(
       const RestoreSource& chosen) const;
   // Returns the client URLs of all members that a source lists.

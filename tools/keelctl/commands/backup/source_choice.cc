@@ -240,7 +240,8 @@ std::vector<ListedMember> FindSilentVoters(const RestoreSource& source,
 bool CoversEveryMajority(const RestoreSource& chosen, std::span<const RestoreSource> sources) {
   const auto [intact, voters] = CountVoters(
       chosen, sources, [&chosen](const RestoreSource& one) { return !HasNewerLog(one, chosen); });
-  return chosen.kind == SourceKind::kThisHost && intact > 0 && 2 * intact >= voters;
+  // An intact only voter needs no restore, so its disk is probably an older copy of its volume.
+  return chosen.kind == SourceKind::kThisHost && voters > 1 && 2 * intact >= voters;
 }
 
 }  // namespace keel::ctl

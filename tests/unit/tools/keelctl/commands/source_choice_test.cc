@@ -128,7 +128,7 @@ TEST(SourceChoice, IntactVotersThatCouldElectALeaderAreAMajority) {
 TEST(SourceChoice, OnlyHalfOfTheVotersProveThatNothingIsLost) {
   for (const uint64_t voters : {1, 2, 3}) {
     const std::vector sources = {MakeSource(RestoreKind::kThisHost, 1, EndAt(3, 50), voters)};
-    EXPECT_EQ(CoversEveryMajority(sources[0], sources), voters < 3);
+    EXPECT_EQ(CoversEveryMajority(sources[0], sources), voters == 2);
     EXPECT_EQ(FindSilentVoters(sources[0], sources).size(), voters - 1);
   }
 }

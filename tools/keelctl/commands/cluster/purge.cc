@@ -247,8 +247,9 @@ Status FindArchive(Calls& calls, std::vector<Holder>* holders) {
                 "), and longer by each day without writes.";
   holders->push_back(
       {"backups", address,
-       "the backups in " + address + ", " + until +
-           " Until then a restore brings it back, and each rehearsal unpacks it for a while."});
+       "this cluster's backups in " + address + ", " + until +
+           " Until then a restore brings it back, and each rehearsal unpacks it for a while. The "
+           "backups of a cluster that this one has replaced stay until you delete their folder."});
   return {};
 }
 
@@ -261,8 +262,8 @@ ExitCode PrintPurgeReport(CommandContext& context, const PurgeReport& report) {
     for (const Holder& holder : report.holders) text += "  - " + holder.text + "\n";
     return text +
            "The cluster cannot see other copies. Purge each standby, and check snapshot files, "
-           "exports,\nthe disks of removed members, and the databases that `keelctl feed` writes "
-           "to.\n";
+           "exports,\narchives that it no longer writes to, the disks of removed members, and the "
+           "databases that\n`keelctl feed` writes to.\n";
   };
   const auto as_json = [&] {
     JsonArray purged;

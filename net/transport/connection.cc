@@ -221,8 +221,11 @@ void Connection::Flush() {
   }
   if (closed_) return;
   ReportMemory();
-  if (environment_.on_turn && (session_->has_had_request() || session_->open_streams() > 0))
-    environment_.on_turn(session_->open_streams() == 0 && out_.empty());
+  if (environment_.on_turn && (session_->has_had_request() || session_->open_streams() > 0)) {
+    using enum ConnectionLimit::Use;
+    const bool is_idle = session_->open_streams() == 0 && out_.empty();
+    environment_.on_turn(is_idle ? kIdle : user_hash_ == 0 ? kBusy : kBusyForUser);
+  }
   if (reading_paused_ && session_->WantsInput()) {
     reading_paused_ = false;
     stream_->WaitReadable();

@@ -27,6 +27,7 @@
 #include "net/lifetime_token.h"
 #include "net/output_queue.h"
 #include "net/session.h"
+#include "net/transport/connection_limit.h"
 #include "net/transport/turn_queue.h"
 
 namespace keel::net {
@@ -46,9 +47,9 @@ class Connection final : public SessionHost, private StreamOwner {
     // Called with the change in bytes that are held for the peer since the last call. May be empty;
     // must not close the connection.
     std::function<void(ptrdiff_t change_bytes)> on_memory_change;
-    // Called after each turn from the first request on, with whether no request is open and all
-    // output is written. May be empty; must not close the connection.
-    std::function<void(bool is_idle)> on_turn = {};
+    // Called after each turn from the first request on. The connection is idle if no request is
+    // open and all output is written. May be empty; must not close the connection.
+    std::function<void(ConnectionLimit::Use use)> on_turn = {};
     // Connections with long turns wait here. If it is null, they do not wait.
     TurnQueue* turns = nullptr;
     // A connection that has received too many wasteful frames waits here before its next read. May

@@ -23,18 +23,20 @@ std::optional<uint64_t> ConnectionLimit::Add(uint64_t number) {
       Entry{.queue = &newest_, .position = newest_.insert(newest_.end(), number), .due = &unused_});
   if (newest_.size() <= newest_max_) return std::nullopt;
   const uint64_t oldest = newest_.front();
-  Requeue(&entries_.at(oldest));
-  if (unused_.size() + idle_.size() + busy_.size() <= established_max_) return std::nullopt;
-  const Queue& spare = unused_.empty() ? idle_ : unused_;
-  const uint64_t replaced = spare.empty() ? oldest : spare.front();
+  Entry& entry = entries_.at(oldest);
+  Requeue(&entry);
+  if (entries_.size() - newest_.size() <= established_max_) return std::nullopt;
+  const Queue* spare = unused_.empty() ? &idle_ : &unused_;
+  if (spare->empty() && entry.queue == &busy_for_user_) spare = &busy_;
+  const uint64_t replaced = spare->empty() ? oldest : spare->front();
   Remove(replaced);
   return replaced;
 }
 
-void ConnectionLimit::NoteUse(uint64_t number, bool is_idle) {
+void ConnectionLimit::NoteUse(uint64_t number, Use use) {
   const auto found = entries_.find(number);
   if (found == entries_.end()) return;
-  found->second.due = is_idle ? &idle_ : &busy_;
+  found->second.due = use == Use::kIdle ? &idle_ : use == Use::kBusy ? &busy_ : &busy_for_user_;
   if (found->second.queue != &newest_) Requeue(&found->second);
 }
 

@@ -4,7 +4,8 @@
 // that a probe or a member has time for its request, whatever the others do. When newer ones push a
 // connection out of that area, it takes a free place within the limit, or else that of the
 // oldest connection that was never used, or else that of the one that has been idle the longest.
-// Only if all are busy, it is closed itself. So a busy connection keeps its place.
+// If all are busy, it is closed itself, unless it has a user and one of them has none. So a busy
+// connection keeps its place, but clients without a login cannot keep out those that have one.
 //
 // It belongs to one thread. Its owner numbers the connections and closes them.
 #pragma once
@@ -26,8 +27,9 @@ class ConnectionLimit {
   // Adds a connection, which is unused at first. Returns the connection that must close to make
   // room, which no longer counts.
   [[nodiscard]] std::optional<uint64_t> Add(uint64_t number);
-  // Notes that the connection has just been used, and whether it is idle now.
-  void NoteUse(uint64_t number, bool is_idle);
+  enum class Use : uint8_t { kIdle, kBusy, kBusyForUser };
+  // Notes that the connection has just been used, and its state now.
+  void NoteUse(uint64_t number, Use use);
   // Does nothing if the connection does not count.
   void Remove(uint64_t number);
 
@@ -49,6 +51,7 @@ class ConnectionLimit {
   Queue unused_;
   Queue idle_;
   Queue busy_;
+  Queue busy_for_user_;
   std::unordered_map<uint64_t, Entry> entries_;
 };
 

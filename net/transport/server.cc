@@ -192,7 +192,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                       .on_closed = [this, number, ticket = slot_->ticket](
                                        const Status& why) { OnClosed(number, why); },
                       .on_memory_change = [this](ptrdiff_t change) { OnMemoryChange(change); },
-                      .on_turn = [this, number](bool is_idle) { limit_.NoteUse(number, is_idle); },
+                      .on_turn = [this, number](auto use) { limit_.NoteUse(number, use); },
                       .turns = &turns_,
                       .slow_reads = &slow_reads_},
                   make_session));

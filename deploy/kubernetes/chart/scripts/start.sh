@@ -112,9 +112,14 @@ choose_state() {
 }
 
 # The new cluster takes its archive from the chart's values, like a drill, and not from the snapshot.
+# The arguments are those of keeld, which name the key for encryption at rest.
 restore() {
+  for flag do
+    shift
+    case "$flag" in --encryption-key-file=* | --encryption-key-command=*) set -- "$@" "$flag" ;; esac
+  done
   rm -rf "$data" "$data.restoring"
-  keelctl restore "$RESTORE_FILE" --drill --skip-ids=1000000 ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
+  keelctl restore "$RESTORE_FILE" --drill --skip-ids=1000000 ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} "$@" \
     --name="$POD" --data-dir="$data.restoring" --initial-cluster="$POD=$peer_url" \
     --initial-cluster-token="$DOMAIN"
   mv "$data.restoring" "$data"
@@ -123,7 +128,7 @@ restore() {
 # A crash has interrupted a recovery between the old and the new files, so the volume is not empty.
 if [ -e "$data/next/exchange" ] && [ ! -e "$data/VERSION" ]; then replace_cluster "$@"; fi
 # Further pods would each restore a cluster of their own.
-if [ -n "${RESTORE_FILE:-}" ] && [ "$POD" = "$RELEASE-0" ] && ! has_data; then restore; fi
+if [ -n "${RESTORE_FILE:-}" ] && [ "$POD" = "$RELEASE-0" ] && ! has_data; then restore "$@"; fi
 recover "$@"
 until read_replicas && choose_state; do sleep 1; done
 touch "$started"

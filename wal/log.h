@@ -120,6 +120,9 @@ class Log {
   // Returns the size of the log on disk, without spare segments.
   [[nodiscard]] uint64_t SizeBytes() const;
 
+  // Aborts if the fields contradict each other. It reads no file, and only tests call it.
+  void CheckInvariants() const;
+
  private:
   struct Segment {
     SegmentHeader header;

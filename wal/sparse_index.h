@@ -66,6 +66,8 @@ class SparseIndex {
   };
   [[nodiscard]] std::vector<SparseIndexEntry> FindRange(const Range& range) const;
 
+  void CheckInvariants() const;
+
  private:
   void CutFrom(Index index);
 

@@ -76,6 +76,7 @@ std::string CheckFit(const Recovered& recovered, const LogContents& contents) {
 }
 
 std::string ReadBack(Log* log, const LogContents& expected) {
+  log->CheckInvariants();
   if (expected.entries.empty()) return {};
   const auto plan = log->PlanRead(expected.First(), expected.Last().index);
   if (!plan.ok()) return "planning to read: " + plan.status().ToString();

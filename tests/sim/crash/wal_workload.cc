@@ -315,6 +315,7 @@ std::string WalWorkload::PrepareSome() {
 }
 
 std::string WalWorkload::CompareLive() {
+  log_->CheckInvariants();
   const LogContents& expected = acked();
   if (log_->base() != expected.base || log_->last() != expected.Last()) {
     return "the log says " + std::to_string(log_->base().index.value()) + ".." +

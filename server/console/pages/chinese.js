@@ -192,7 +192,7 @@ export const CHINESE = {
   'Keys to delete: {count}': '将删除的键：{count}',
   'Keys under this prefix have a lease or TTL, so it cannot be released.': '此前缀下有带租约或 TTL 的键，因此不能发布。',
   'Labels': '标签',
-  'Lag': '延迟',
+  'Lag': '滞后',
   'Leader': '领导者',
   'Learner': '学习者',
   'Lease': '租约',

@@ -172,7 +172,7 @@ const config = {
     await bob.see('pool', bob.dialog.locator('.subject'));
     await bob.edit('8');
     await bob.type('Note', 'use the pooler');
-    await bob.see(`Then ${first.length.toLocaleString('en')} of 10,000 instances get the candidate.`);
+    await bob.see(`After this step, ${first.length.toLocaleString('en')} of 10,000 instances get the candidate.`);
     await bob.confirm('Start');
     const head = { version: versionOf(after), base: '992e9552af6b', note: 'use the pooler' };
     const { base_revision, ...release } = await record('__keel/releases/shop/');
@@ -188,7 +188,7 @@ const config = {
     await refused(bob, 'Widen', 'These instances already get the candidate.');
     await bob.type('Percent', '20');
     const added = range(10_000).filter((at) => at % 2 === 1 && !first.includes(at) && bucketOf('shop/', `web-${at}`) < 20);
-    await bob.see(`Then ${(first.length + added.length).toLocaleString('en')} of 10,000`);
+    await bob.see(`After this step, ${(first.length + added.length).toLocaleString('en')} of 10,000`);
     await bob.confirm('Widen');
     assert.deepEqual((await record('__keel/releases/shop/')).targets[1], { percent: 20, labels: { zone: 'b' } });
     await report('shop/', added, { version: head.version });

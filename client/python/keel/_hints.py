@@ -144,7 +144,9 @@ def _infer_variable(variable: Any, hint: Any, value: Any) -> collections.abc.Ite
         if kind is variable:
             yield infer_hint(value)
         elif hasattr(kind, "__dataclass_fields__"):
-            parts = [(v, getattr(value, k, None)) for k, v in find_fields(kind, arguments).items()]
+            # The value may be another option, such as the None that ends a recursive type.
+            fields = find_fields(kind, arguments) if isinstance(value, kind) else {}
+            parts = [(each, getattr(value, name, None)) for name, each in fields.items()]
         elif isinstance(value, dict):
             parts = [part for item in value.items() for part in zip(arguments, item)]
         elif type(value) in SEQUENCES:

@@ -10,7 +10,7 @@ import importlib
 import json
 import typing
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NamedTuple, NoReturn
 
 from . import _hints as hints
 from ._codec import encode_json
@@ -60,6 +60,56 @@ def find_hint(row_type: Any, field: str) -> Any:
     return Any
 
 
+class _Hooks(NamedTuple):
+    """The code of a Pydantic type that applies to one of its fields."""
+
+    has_decorator: bool  # The narrow type lacks these, because they may need the whole row.
+    has_serializer: bool  # So the JSON of a value is not what the row stores.
+
+
+@hints.cache_by_hint
+def _find_hooks(row_type: Any, field: str) -> _Hooks:
+    kind = unwrap(row_type)[0]
+    found = getattr(kind, "__pydantic_decorators__", None)
+    name = (find_attributes(kind) or {}).get(field)
+    if found is None:
+        return _Hooks(False, False)
+
+    def applies(*groups: dict[str, Any]) -> bool:
+        decorators = (each.info for group in groups for each in group.values())
+        return any({name, "*"} & set(getattr(each, "fields", "*")) for each in decorators)
+
+    serializes = applies(found.field_serializers, found.model_serializers)
+    validates = applies(
+        found.field_validators, found.model_validators, found.validators, found.root_validators
+    )
+    info = getattr(kind, "model_fields", {}).get(name)
+    annotations = (info.annotation, *info.metadata) if info else ()
+    return _Hooks(serializes or validates, serializes or _has_serializer(annotations))
+
+
+def _has_serializer(parts: Iterable[Any]) -> bool:
+    return any(
+        type(each).__name__ in ("PlainSerializer", "WrapSerializer")
+        or _has_serializer(typing.get_args(each))
+        for each in parts
+    )
+
+
+def _refuse_bypass(field: str) -> NoReturn:
+    raise InvalidArgumentError(
+        f"this call would bypass a Pydantic validator or serializer of the field {field!r}: read "
+        "or insert a whole object, use modify on the full table, or query a table of dicts"
+    )
+
+
+def check_separable(row_type: Any, fields: Iterable[str]) -> None:
+    """Refuses the fields that cannot be read or changed without the rest of their row."""
+    for field in fields:
+        if _find_hooks(row_type, field).has_decorator:
+            _refuse_bypass(field)
+
+
 @functools.lru_cache(maxsize=1024)
 def narrow_type(row_type: Any, fields: tuple[str, ...]) -> Any:
     """Returns a type of the same sort that has only these fields, with their defaults."""
@@ -97,11 +147,19 @@ def find_default(row_type: Any, field: str) -> int:
 
 def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
     """Refuses the fields of a JSON object that the type lacks, or could not read."""
-    document = json.loads(text) if find_attributes(row_type) is not None else None
+    attributes = find_attributes(row_type)
+    if attributes is None:
+        return
+    is_pydantic = hasattr(unwrap(row_type)[0], "__pydantic_decorators__")
+    document = json.loads(text)
     for field, value in document.items() if isinstance(document, dict) else ():
         hint = find_hint(row_type, field)
         if value is None and not is_written:
             continue  # This stands for a missing field, which any older row may have.
+        if is_pydantic:
+            hooks = _find_hooks(row_type, field)
+            if hooks.has_serializer or (is_written and hooks.has_decorator):
+                _refuse_bypass(field)
         try:
             # Pydantic would take "3" for 3, and its constraints do not apply to a query's bound.
             if is_plain := list_options(hint).keys() <= hints.PLAIN:
@@ -110,6 +168,8 @@ def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
                 record = from_json({field: value}, narrow_type(row_type, (field,)))
             if is_written and not is_plain:
                 _check_form(value, json.loads(encode_json(record)).get(field))
+            if is_written and is_pydantic and field in attributes:
+                _check_unchanged(value, getattr(record, attributes[field]))
         except Exception as error:  # Validators and codecs raise errors of their own.
             raise InvalidArgumentError(f"invalid value for the field {field!r}: {error}") from error
 
@@ -118,6 +178,15 @@ def _check_form(value: Any, stored: Any) -> None:
     """Reading forgives a number for a Decimal, but a later comparison with the row would not."""
     if isinstance(stored, str) and not isinstance(value, str):
         raise TypeError(f"want a value of the field's own type, but found {type(value).__name__}")
+
+
+def _check_unchanged(value: Any, read: Any) -> None:
+    """A model may convert what it reads, as with str_to_lower, but an index would not."""
+    if type(read) is list and type(value) is list:
+        for pair in zip(value, read):
+            _check_unchanged(*pair)
+    elif type(read) in hints.PLAIN and read != value:
+        raise ValueError("it would read back changed; convert it, or use modify on the full table")
 
 
 def are_plain_matches(row_type: Any, fields: dict[str, Any]) -> bool:
@@ -133,7 +202,8 @@ def _find_plain_types(row_type: Any, field: str) -> frozenset[object]:
     if find_attributes(row_type) is None:
         return hints.PLAIN
     options = frozenset(list_options(find_hint(row_type, field)))
-    return options if options <= hints.PLAIN else frozenset()
+    is_plain = options <= hints.PLAIN and not _find_hooks(row_type, field).has_serializer
+    return options if is_plain else frozenset()
 
 
 def check_compared(row_type: Any, fields: dict[str, Any]) -> None:

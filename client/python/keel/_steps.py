@@ -16,6 +16,7 @@ from ._operations import to_ttl
 from ._row_type import (
     check_compared,
     check_missing,
+    check_separable,
     check_values,
     find_attributes,
     find_default,
@@ -155,6 +156,7 @@ def make_update(
     check_values(table._full_type, values)
     check_compared(table._full_type, expect)
     check_compared(table._full_type, dict.fromkeys(sums, 1))
+    check_separable(table._full_type, (*sums, *remove))
     check_missing(table._full_type, remove)
     for name, each in sums.items():
         each.initial = find_default(table._full_type, name)

@@ -14,7 +14,14 @@ from ._codec import check_value_type, decode, decode_json, decode_objects, encod
 from ._errors import DecodeError, InvalidArgumentError
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
 from ._number import Number, Reference, find_pending
-from ._row_type import are_plain_matches, check_compared, check_indexed, narrow_type, set_field
+from ._row_type import (
+    are_plain_matches,
+    check_compared,
+    check_indexed,
+    check_separable,
+    narrow_type,
+    set_field,
+)
 from ._settings import Duration, to_ms
 
 T = TypeVar("T")
@@ -99,6 +106,7 @@ class Table(Generic[T]):
         """
         view: Table[Any] = copy.copy(self)
         fields = tuple(dict.fromkeys((field, *more)))
+        check_separable(self._full_type, fields)
         view._selection, view.type = {"fields": fields}, narrow_type(self._full_type, fields)
         return view
 

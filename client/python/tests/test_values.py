@@ -117,6 +117,12 @@ class Page(Generic[T]):
     items: list[T]
 
 
+@dataclasses.dataclass
+class Chain(Generic[T]):
+    item: T
+    rest: "Optional[Chain[T]]" = None
+
+
 class Charges(Page[Charge]):
     pass
 
@@ -158,6 +164,7 @@ def test_values_survive_alone_and_as_fields():
         (Final[list[Charge]], [Charge(1)]),
         (Page[Charge], Page[Charge]([Charge(1)])),
         (Page[Page[Decimal]], Page([Page([Decimal(1)])])),
+        (Chain[Decimal], Chain(Decimal(1), Chain(Decimal(2)))),
         (Charges, Charges([Charge(1)])),
         (Union[float, int], 2**53 + 1),
         (NewType("Id", uuid.UUID), uuid.uuid4()),

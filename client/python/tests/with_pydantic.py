@@ -212,3 +212,69 @@ def test_a_table_may_be_declared_before_its_model_is_complete(client):
     number = client.insert(baskets, Basket(USER="ann"))
     client.update(baskets, number, set={"ITEMS": [Item(count=1)]})
     assert client.get_row(baskets, number).items == [Item(count=1)]
+
+
+class Account(pydantic.BaseModel):
+    email: str = "a@b"
+    price: decimal.Decimal = decimal.Decimal(0)
+    cents: Optional[Annotated[int, pydantic.PlainSerializer(str)]] = None
+    visits: int = 0
+
+    @pydantic.field_validator("email")
+    @classmethod
+    def lower(cls, email):
+        return email.lower()
+
+    @pydantic.field_validator("price", mode="before")
+    @classmethod
+    def from_cents(cls, price):
+        return decimal.Decimal(price) / 100 if isinstance(price, int) else price
+
+    @pydantic.field_serializer("price")
+    def to_cents(self, price):
+        return int(price * 100)
+
+
+class CheckedAccount(Account):
+    @pydantic.model_validator(mode="after")
+    def check(self):
+        return self
+
+
+def test_no_call_bypasses_a_validator_or_a_serializer(client):
+    accounts = keel.Table("accounts", Account, indexes=["email", "cents"])
+    checked = keel.Table("accounts", CheckedAccount)
+    client.create(accounts)
+    number = client.insert(accounts, Account(email="Ann@x", price=decimal.Decimal("19.9")))
+    for call in (
+        lambda: accounts.select("price"),
+        lambda: accounts.where(cents=1),
+        lambda: accounts.where().order_by("cents", above=1),
+        lambda: client.insert(accounts, {"email": "ANN@x"}),
+        lambda: client.update(accounts, number, set={"email": "ANN@x"}),
+        lambda: client.update(accounts, number, expect={"price": decimal.Decimal("19.9")}),
+        lambda: client.update(checked, number, add={"visits": 1}),
+        lambda: client.update(checked, number, remove="visits"),
+    ):
+        with pytest.raises(keel.InvalidArgumentError, match="modify on the full table"):
+            call()
+    client.update(accounts, number, add={"visits": 1})
+    assert client.get_row(accounts.select("visits", "cents"), number).visits == 1
+    client.modify(accounts, number, lambda row: setattr(row, "price", row.price + 1))
+    (row,) = client.query(accounts.where(email="ann@x"))
+    assert row.value.price == decimal.Decimal("20.9")
+
+
+def test_an_update_refuses_a_value_that_reads_back_changed(client):
+    class User(pydantic.BaseModel, str_to_lower=True):
+        email: str = ""
+        tags: list[str] = []
+        score: Annotated[float, pydantic.AfterValidator(abs)] = 0
+
+    users = keel.Table("users", User)
+    client.create(users)
+    number = client.insert(users, User())
+    for change in {"email": "Ann@x"}, {"tags": ["A"]}, {"score": -1}:
+        with pytest.raises(keel.InvalidArgumentError, match="read back changed"):
+            client.update(users, number, set=change)
+    client.update(users, number, set={"email": "ann@x", "tags": ["a"], "score": 1})

@@ -17,7 +17,6 @@ from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_ENVIRONMENT, STEADY_L
 from tests.support.pages import shell_blocks
 from tests.support.ports import free_ports
 from tests.support.postgres import Postgres
-from tests.support.settings import BIN
 from tests.system.feed.sides import (COMMIT, accept_word, await_revision, catch_up, compact, create, feed_once, rows_in_keel, rows_in_sql, running,
                                      through, write)
 from tests.system.keelctl.calls import KEELCTL, keelctl, run
@@ -271,11 +270,40 @@ def test_after_a_restore_it_stops_and_then_sets_the_lost_rows_aside(cluster, pos
         assert set_aside(postgres) == lost
         assert accept_word(feed_once(cluster, postgres.url, "orders", f"--accept-cluster={word}")) != word
 
-        block, = shell_blocks("docs/reference/feed.md", __file__)
-        environment = dict(PATIENT_ENVIRONMENT, KEELCTL_ENDPOINTS=restored.members[0].endpoint, PATH=f"{BIN}:{os.environ['PATH']}")
-        result = subprocess.run(["bash", "-ec", block.script.replace("psql reports", "psql postgres")], cwd=cluster.directory,
-                                env=postgres.environment(environment), capture_output=True, text=True, check=False)
+        result = bring_back(restored, postgres)
         assert result.stderr.count("a different row") == 2 and rows_in_keel(restored, "orders")["41"] == {"n": 41}, result.stderr
+
+
+def bring_back(cluster, postgres, retired=False):
+    """Runs the commands of the reference, which import the lost or the retired rows."""
+    choose_lost, choose_retired, write_and_import = shell_blocks("docs/reference/feed.md", __file__)
+    script = (choose_retired if retired else choose_lost).script + "\n" + write_and_import.script.replace("psql reports", "psql postgres")
+    environment = dict(PATIENT_ENVIRONMENT, KEELCTL_ENDPOINTS=cluster.members[0].endpoint, PATH=f"{os.path.dirname(KEELCTL)}:{os.environ['PATH']}")
+    return subprocess.run(["bash", "-ec", script], cwd=cluster.directory, env=postgres.environment(environment), capture_output=True, text=True, check=False)
+
+
+def test_the_documented_commands_bring_back_only_the_newest_rows_and_skip_none_in_silence(cluster, postgres):
+    def lose(rows):
+        write(cluster, "orders", rows)
+        catch_up(cluster, postgres, "orders")
+        write(cluster, "orders", dict.fromkeys(rows))
+        postgres.query("UPDATE keel.keel_feed SET position = NULL, generation = generation + 1")
+        catch_up(cluster, postgres, "orders")
+
+    create(cluster, "orders")
+    lose({1: {"v": "old"}, 2: {"v": "deleted on purpose"}})
+    wanted = {1: {"v": "new"}, 3: {"_id": "its own", "__ID": 7, "text": 'a\\"\n'}, 4: {}}
+    lose({**wanted, 5: {"v": "\0"}, b"\xff": {}})
+    result = bring_back(cluster, postgres)
+    assert result.returncode == 1 and "2 of 5 rows were refused" in result.stderr, result.stderr
+    assert rows_in_keel(cluster, "orders") == {str(number): row for number, row in wanted.items()}
+
+    write(cluster, "orders", dict.fromkeys(wanted))
+    for day in "2020-01-01", "2020-01-02":
+        write(cluster, "orders", {6: {"at": day}})
+        run(cluster, "table", "retire", "orders", "--before=at=90d", f"--to={postgres.url}", "--yes")
+    catch_up(cluster, postgres, "orders")
+    assert bring_back(cluster, postgres, retired=True).returncode == 0 and rows_in_keel(cluster, "orders") == {"6": {"at": "2020-01-02"}}
 
 
 def test_a_cluster_that_has_gone_back_stays_refused_after_it_has_caught_up(cluster, postgres):

@@ -126,7 +126,13 @@ def test_rows_without_ids_are_not_added_twice_from_a_changed_file(cluster, tmp_p
         assert import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")[0].returncode == 0
     assert list(numbered_rows(cluster, "orders").values()) == [{"n": 0}, {"x": 1}, {"x": 1}, {"n": 1}, {"n": 2}, {"x": 1}]
     run(cluster, "del", "--prefix", "orders/")
-    assert import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")[0].returncode == 0 and count_rows(cluster) == 1
+    # The rows may have been retired, so an empty table does not make them new.
+    result, _ = import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")
+    assert "imported by an earlier run" in result.stdout and "--name" in result.stderr and count_rows(cluster) == 0
+    run(cluster, "table", "drop", "orders", "--yes")
+    run(cluster, "table", "create", "orders")
+    result, _ = import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}, {"x": 2}]), "--name=more")
+    assert "imported by an earlier run" in result.stdout and "--name" in result.stderr and count_rows(cluster) == 1
 
 
 def test_a_file_without_commas_or_without_a_header_is_refused(cluster, tmp_path):

@@ -90,32 +90,19 @@ Status RowImporter::RefuseOtherFile() const {
       "twice: put only the missing rows into a file, or add --name NEW_NAME to import all as new");
 }
 
-// An empty table has no row that the import could add twice, so its receipts are void.
-Status RowImporter::DeleteVoidReceipts() {
-  api::TxnRequest request;
-  api::Compare& is_empty = *request.add_compare();
-  is_empty.set_key(options_.table + "/");
-  is_empty.set_range_end(PrefixEnd(is_empty.key()));
-  is_empty.set_target(api::Compare::COUNT);
-  is_empty.set_count(0);
-  pb::DeleteRangeRequest& receipts = *request.add_success()->mutable_request_delete_range();
-  receipts.set_key(std::string(kReceiptsPrefix) + options_.table + "/");
-  receipts.set_range_end(PrefixEnd(receipts.key()));
-  return Send(request);
+Status RowImporter::ExplainDenial(const Status& status) const {
+  if (status.code() != Code::kPermissionDenied) return status;
+  return DescribeWithContext(
+      status, "to assign ids, the user must be allowed to read and write the table and " +
+                  std::string(kReceiptsPrefix) + options_.table + "/");
 }
 
 // The first rows may have been refused, and corrected since, so each row may be the one.
 Status RowImporter::FindReceipt(std::span<const Entry> entries) {
   std::vector<std::string> keys;
   for (const Entry& entry : entries) keys.push_back(ReceiptKeyOf(entry.row));
-  const Status cleared = DeleteVoidReceipts();
-  const auto found = cleared.ok() ? Read(keys) : cleared;
-  if (found.status().code() == Code::kPermissionDenied) {
-    return DescribeWithContext(
-        found.status(), "to assign ids, the user must be allowed to read and write the table and " +
-                            std::string(kReceiptsPrefix) + options_.table + "/");
-  }
-  KEEL_RETURN_IF_ERROR(found.status());
+  const auto found = Read(keys);
+  KEEL_RETURN_IF_ERROR(ExplainDenial(found.status()));
   for (size_t i = 0; i < entries.size(); ++i) {
     if (!(*found)[i].has_value()) continue;
     KEEL_ASSIGN_OR_RETURN(receipt_, Receipt::Parse(*(*found)[i]));
@@ -236,7 +223,7 @@ Status RowImporter::Insert(std::span<const Entry> entries) {
     if (!stored[0].has_value() || stored[0]->value() != receipt.ToJson())
       return Aborted("another import of the same rows is running: wait until it has ended");
   } else if (!status.ok()) {
-    return status;
+    return needs_receipt ? ExplainDenial(status) : status;
   }
   counts_.imported += receipt.imported - receipt_.imported;
   // With ids, nothing is stored, and only the difference above counts.

@@ -71,7 +71,7 @@ class RowImporter {
 
   [[nodiscard]] std::string ReceiptKeyOf(const FileRow& row) const;
   [[nodiscard]] Status RefuseOtherFile() const;
-  Status DeleteVoidReceipts();
+  [[nodiscard]] Status ExplainDenial(const Status& status) const;
   Status FindReceipt(std::span<const Entry> entries);
   Status Skip(Entry* entry);
 

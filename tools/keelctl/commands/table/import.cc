@@ -137,7 +137,8 @@ ExitCode ReportImportedRows(CommandContext& context, const RowImporter& importer
     return object.Unsigned("refused", counts.refused()).End() + "\n";
   };
   const ExitCode code = context.Print(Show(context.style(), {simple, json}));
-  if (importer.has_continued() && counts.imported == 0)
+  // The earlier rows may have been deleted since, so this is also said after a partial import.
+  if (importer.has_continued())
     context.terminal().Note("To add the same rows once more, with new ids, add --name NEW_NAME.");
   if (counts.refused() == 0) return code;
   if (counts.refused() == counts.read && context.words()[1] == "-" &&

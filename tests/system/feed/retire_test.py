@@ -148,7 +148,8 @@ def test_mistakes_are_refused(cluster, postgres, keeld):
     postgres.query("CREATE SCHEMA keel; CREATE TABLE keel.users_all (mine int)")
     for options, words in (({"table": "mails"}, "is a queue"), ({"table": "ordres"}, "ordres"), ({"table": "users"}, "keel.users_all exists"),
                            ({"before": "ta=90d"}, "no row has"), ({"before": "at=2026"}, "no row has an integer"),
-                           ({"before": "at=6m"}, "months or minutes"), ({"before": "at"}, "invalid --before"), ({"before": "at=2026-02-30"}, "invalid --before")):
+                           *(({"before": f"at={age}"}, "months or minutes") for age in ("6m", "1.5m", "6m15d")),
+                           ({"before": "at"}, "invalid --before"), ({"before": "at=2026-02-30"}, "invalid --before")):
         result = retire(cluster, postgres.url, "--yes", **options)
         assert result.returncode != 0 and words in result.stderr, result.stderr
     assert "invalid --to" in retire(cluster, "-", "--yes").stderr

@@ -142,12 +142,16 @@ Status Schema::Accept(const Head& head, const std::string& owner) {
     const std::string reason =
         has_gone_back ? " has writes that the cluster has lost"
                       : " belongs to the cluster " + owner + ", but this is " + head.cluster;
-    return FailedPrecondition(
-        "the SQL schema " + name_ + reason +
-        ", so no row was changed. For a second cluster, choose another --schema. After a restore "
-        "or a switchover, run this command once with --accept-cluster " +
-        word + ": the feed then keeps the rows that Keel has lost in " +
-        Describe("keel_set_aside"));
+    const std::string standby =
+        has_gone_back
+            ? ""
+            : "If the feed reads a standby, move it to the primary before you retire rows. ";
+    return FailedPrecondition("the SQL schema " + name_ + reason + ", so no row was changed. " +
+                              standby +
+                              "For a second cluster, choose another --schema. After a restore "
+                              "or a switchover, run this command once with --accept-cluster " +
+                              word + ": the feed then keeps the rows that Keel has lost in " +
+                              Describe("keel_set_aside"));
   }
   // An unfinished copy may have rows that the visible tables lack. They get no time yet, because
   // the end of the next copy drops those that have survived in Keel.

@@ -55,7 +55,9 @@ Result<AgeBound> AgeBound::Parse(const std::string& text) {
   const size_t equals = text.find('=');
   const std::string value = equals == std::string::npos ? "" : text.substr(equals + 1);
   AgeBound bound{.field = text.substr(0, equals), .number = ParseNumber<int64_t>(value)};
-  if (value.ends_with('m') && ParseNumber<int64_t>(value.substr(0, value.size() - 1))) {
+  // Only seconds after it, as in 1m30s, show that m means minutes.
+  if (ParseDurationUs(value).ok() && value.find('m') != std::string::npos &&
+      !value.ends_with('s')) {
     return InvalidArgument(
         "invalid --before " + Quote(text) +
         ": m could mean months or minutes, so write days such as 90d, or seconds such as 60s");

@@ -23,6 +23,8 @@ void Print(const std::string& text) {
   std::fflush(stdout);
 }
 
+bool CouldRun(const Outcome& outcome) { return outcome.status.ok(); }
+
 bool HasVerdict(const Outcome& outcome) { return outcome.status.ok() && outcome.has_fault; }
 
 bool IsFailure(const Outcome& outcome) { return HasVerdict(outcome) && outcome.has_failed; }
@@ -84,13 +86,14 @@ class Explorer {
             CountOf(calls.size(), "call") + ":\n" + DescribeCalls(calls, /*has_names=*/false) +
             "Trying " + CountOf(runs.size(), "fault") + ", each in a run of its own.\n");
     }
-    KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, scheduler_.Execute(runs, options_.jobs));
+    KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, Retry(runs, options_.jobs, CouldRun));
     if (options_.replay) {
       Print("The run " + options_.replay->ToString() + ":\n" +
             DescribeRun(outcomes[0], Detail::kAll));
     }
     for (const std::string& notice : ListNotices(outcomes)) notices_.push_back(notice);
     const auto judged = static_cast<size_t>(std::ranges::count_if(outcomes, HasVerdict));
+    undecided_ = outcomes.size() - static_cast<size_t>(std::ranges::count_if(outcomes, CouldRun));
     const bool is_unreliable = std::ranges::any_of(outcomes, [](const Outcome& each) {
       return each.status.ok() && each.has_failed && !each.has_fault;
     });
@@ -99,6 +102,11 @@ class Explorer {
     for (const std::string& notice : notices_) Print("\nNotice: " + notice + "\n");
     if (is_unreliable && findings_ == 0)
       return FailedPrecondition("the check sometimes fails without any fault: fix that first");
+    if (undecided_ > 0 && findings_ == 0) {
+      return FailedPrecondition("the exploration is incomplete, because " +
+                                CountOf(undecided_, "run") +
+                                " could not be made or repeated: the notices say why");
+    }
     if (judged == 0) {
       return FailedPrecondition(
           "no run with a fault has got a verdict. The program's calls are:\n" +
@@ -281,15 +289,17 @@ class Explorer {
     return {};
   }
 
-  // A program with threads may miss its call, or its race, in one run.
+  // A program with threads may miss its call, or its race, in one run, and a busy machine may break
+  // one. A run that breaks at each try prevents a pass anyway, so the later ones are not retried.
   Result<std::vector<Outcome>> Retry(const std::vector<RunOptions>& runs, size_t jobs,
                                      bool (*is_settled)(const Outcome&)) {
     KEEL_ASSIGN_OR_RETURN(std::vector<Outcome> outcomes, scheduler_.Execute(runs, jobs));
     for (Outcome& outcome : outcomes) {
       for (int tries = 1; tries < kTriesMax && !is_settled(outcome); tries++) {
         KEEL_ASSIGN_OR_RETURN(const auto again, scheduler_.Execute({outcome.options}, 1));
-        outcome = again[0];
+        if (HasVerdict(again[0]) || !HasVerdict(outcome)) outcome = again[0];
       }
+      if (!CouldRun(outcome)) break;
     }
     return outcomes;
   }
@@ -301,7 +311,7 @@ class Explorer {
       runs.back().is_second_opinion = !options_.is_real_time;
     }
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> alone, Retry(runs, 1, IsFailure));
-    std::vector<const Outcome*> hasty;
+    std::vector<size_t> hasty;
     std::vector<std::string> names;
     runs.clear();
     for (size_t at = 0; at < alone.size(); at++) {
@@ -312,7 +322,7 @@ class Explorer {
       } else if (!failures[at].has_taken_shortcut) {
         Report(failures[at]);
       } else {
-        hasty.push_back(&failures[at]);
+        hasty.push_back(at);
         names.push_back(failures[at].options.plan->ToString());
         runs.push_back({failures[at].options.plan, /*is_real_time=*/true});
       }
@@ -323,10 +333,15 @@ class Explorer {
           Join(names, ", ") + "\n");
     KEEL_ASSIGN_OR_RETURN(const std::vector<Outcome> real, Retry(runs, options_.jobs, HasVerdict));
     for (size_t at = 0; at < real.size(); at++) {
+      const Outcome& first = failures[hasty[at]];
+      const std::string& ended_long = alone[hasty[at]].ended_long;
       if (IsFailure(real[at])) {
         Report(real[at]);
-      } else if (real[at].has_outwaited_call && !hasty[at]->has_ended_ttl) {
-        Report(*hasty[at],
+      } else if (!ended_long.empty()) {
+        Report(first, "The sandbox could not wait for the end of " + ended_long +
+                          ", because --max-wait is shorter. It has ended it early instead.");
+      } else if (real[at].has_outwaited_call && !first.has_ended_ttl) {
+        Report(first,
                "The call's timeout is shorter than the lease or the claim, so the sandbox could "
                "not wait for their end within the call. It has ended them early instead.");
       } else {
@@ -337,10 +352,19 @@ class Explorer {
   }
 
   void NoteUnconfirmed(const Outcome& again, const std::string& when) {
+    if (!HasVerdict(again)) {
+      undecided_++;
+      notices_.push_back("The run " + again.options.plan->ToString() +
+                         " has failed, and could not be repeated, because " +
+                         (CouldRun(again) ? "the program has not made that call again"
+                                          : std::string(again.status.message())) +
+                         ".");
+      return;
+    }
     std::string reason;
+    if (!again.too_long.empty())
+      reason = ", perhaps because " + again.too_long + " outlasts --max-wait";
     if (again.has_outwaited_call) reason = ", because the call's timeout is shorter than the TTL";
-    if (!again.has_fault) reason = ", because the program has not made that call";
-    if (!again.status.ok()) reason = ", because " + again.status.message();
     notices_.push_back("A failure is not confirmed: the run " + again.options.plan->ToString() +
                        " has failed at first, but not " + when + reason + ".");
   }
@@ -374,6 +398,7 @@ class Explorer {
   Scheduler scheduler_;
   std::vector<std::string> notices_;
   size_t findings_ = 0;
+  size_t undecided_ = 0;  // runs that could not be made, and failures that could not be repeated
   std::map<std::string, size_t> explained_;  // the first finding for each symptom
 };
 

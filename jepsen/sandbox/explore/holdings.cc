@@ -146,6 +146,7 @@ std::string Holdings::Describe(const Id& id, Duration duration) {
 }
 
 Status Holdings::EndNow(const Id& id, const Holding& holding, Member* member) {
+  if (holding.duration > wait_max_) ended_long_ = Describe(id, holding.duration);
   if (id.kind == Kind::kKey) return DeleteIfItExpires(id.name, holding.duration, member);
   Status status;
   if (id.kind == Kind::kLease) {

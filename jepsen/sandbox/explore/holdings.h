@@ -41,6 +41,8 @@ class Holdings {
   Result<std::vector<std::string>> Take(Which which, Member* member);
   [[nodiscard]] bool HasClaim() const;
   [[nodiscard]] bool has_taken_key() const { return has_taken_key_; }
+  // Describes a long holding that has been ended early, or is empty.
+  [[nodiscard]] const std::string& ended_long() const { return ended_long_; }
   // Ends the claims that the program does not know of. Returns whether there were any.
   bool EndLostClaims(Member* member);
 
@@ -62,12 +64,13 @@ class Holdings {
   void Add(const Id& id, Holding holding);
   void NoteTxn(const api::TxnRequest& request, const api::TxnResponse& reply, bool is_reply_lost);
   [[nodiscard]] static std::string Describe(const Id& id, Duration duration);
-  static Status EndNow(const Id& id, const Holding& holding, Member* member);
+  Status EndNow(const Id& id, const Holding& holding, Member* member);
 
   const Duration wait_max_;
   std::map<Id, Holding> holdings_;
   Duration longest_{};
   std::string too_long_;
+  std::string ended_long_;
   bool has_taken_key_ = false;
 };
 

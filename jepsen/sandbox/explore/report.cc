@@ -105,7 +105,7 @@ std::vector<std::string> ListNotices(const std::vector<Outcome>& outcomes) {
           "The paused call has timed out before the rival ended, so a race may be hidden; give the "
           "program a longer timeout");
     }
-    if (!outcome.too_long.empty() && IsPause(fault)) {
+    if (!outcome.too_long.empty() && (IsPause(fault) || outcome.options.is_real_time)) {
       note("The end of " + outcome.too_long + " was not tried, because --max-wait is shorter");
     }
   }

@@ -72,6 +72,7 @@ class Run {
     outcome_->has_fault = injector_.has_begun();
     outcome_->has_taken_shortcut |= injector_.has_taken_shortcut();
     outcome_->too_long = holdings_.too_long();
+    outcome_->ended_long = holdings_.ended_long();
     outcome_->callers = injector_.callers();
     for (const auto& [role, running] : running_)
       outcome_->outputs[role] = running.command->Output();

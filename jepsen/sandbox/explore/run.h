@@ -59,7 +59,8 @@ struct Outcome {
   bool has_rival_waited = false;
   bool has_called_before_driver = false;
   std::vector<std::string> hangs = {};
-  std::string too_long = {};  // a lease, claim or TTL that could not end
+  std::string too_long = {};    // a lease, claim or TTL that could not end
+  std::string ended_long = {};  // such a one that a shortcut has ended, unlike real waiting
   Trace trace = {};
   std::map<Role, Duration> times = {};
   std::map<Role, Command::End> ends = {};

@@ -187,6 +187,24 @@ def test_a_lease_that_no_run_can_wait_for_is_named(explore):
     assert "The end of a lease of 3600 s was not tried" in report and "also passes if the program does not run" in report
 
 
+def test_a_failure_after_a_lease_that_no_run_can_wait_for_is_a_finding(explore):
+    program = explore.python("""
+        with client.lock("payout", ttl=300, wait=0.1):
+            (RUN / f"paid-{os.getpid()}").touch()""")
+    report = explore(1, program, "--replay=kill-before:revoke-lease:1", check='[ "$(ls "$KEEL_RUN_DIR" | wc -l)" = 1 ]')
+    assert "could not wait for the end of a lease of 300 s, because --max-wait is shorter" in report
+
+
+@pytest.mark.parametrize("broken, check, code, words", [
+    ("-eq 2", "true", 0, "PASSED"),
+    ("-gt 4", "true", 2, "There is no verdict, because the setup exits with 1"),
+    ("-gt 2", CHARGED_ONCE, 2, "has failed, and could not be repeated")], ids=["once", "in a planned run", "in a repetition"])
+def test_a_run_that_breaks_is_tried_again_and_never_passes(explore, broken, check, code, words):
+    # The faults begin with the second run of a replay, and otherwise with the fourth.
+    flags = ["--faults=kill-before"] if broken == "-gt 4" else ["--replay=kill-before:put:1"]
+    assert words in explore(code, CHARGE, "--jobs=1", *flags, setup=f'echo >> runs; ! [ "$(wc -l < runs)" {broken} ]', check=check)
+
+
 def test_runs_that_share_a_file_go_one_at_a_time(explore):
     report = explore(0, "keelctl put k v && echo mail >> mails", "--jobs=4", "--faults=refused,kill-before",
                      setup="rm -f mails; keelctl get k", check='count=$(wc -l < mails); sleep 0.2; [ "$count" = 1 ] && mkdir used && sleep 1 && rmdir used')

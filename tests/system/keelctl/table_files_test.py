@@ -135,6 +135,14 @@ def test_rows_without_ids_are_not_added_twice_from_a_changed_file(cluster, tmp_p
     assert "imported by an earlier run" in result.stdout and "--name" in result.stderr and count_rows(cluster) == 1
 
 
+def test_a_user_who_cannot_write_the_receipts_learns_their_prefix(cluster, tmp_path):
+    for command in ("table create orders", "user add root:root", "user grant-role root root", "user add w:w", "role add w", "user grant-role w w",
+                    "role grant-permission w readwrite orders/ --prefix", "role grant-permission w read __keel/imports/ --prefix", "auth enable"):
+        run(cluster, *command.split())
+    result, _ = import_text(cluster, tmp_path / "a.jsonl", "{}", "--user=w:w")
+    assert result.returncode == 1 and "write the table and __keel/imports/orders/" in result.stderr, result.stderr
+
+
 def test_a_file_without_commas_or_without_a_header_is_refused(cluster, tmp_path):
     run(cluster, "table", "create", "orders")
     for text, words in (("id;item\n1;tea\n", "with commas"), ("1,tea\n2,cup\n", "add a header"), ("id,item\r1,tea\r", "CR alone")):

@@ -54,9 +54,10 @@ int64_t internal::RequireNumber(std::optional<int64_t> number, std::string_view 
                                  " is no number below 2^63: use the id instead of number()"));
 }
 
-bool RowId::is_number() const {
-  return reference_ ||
-         KeyPart(internal::KeyPartToNumber(key_part_).value_or(0)).text() == key_part_;
+bool RowId::is_number() const { return reference_ ? !is_negative() : IsCanonicalNumber(text()); }
+
+bool RowId::is_negative() const {
+  return reference_ ? !reference_->is_pending() && reference_->number() < 0 : is_negative_;
 }
 
 int64_t RowId::number() const {
@@ -65,7 +66,7 @@ int64_t RowId::number() const {
 }
 
 std::string RowId::key_part() const {
-  return reference_ ? KeyPart(reference_->number()).text() : key_part_;
+  return reference_ ? RowId(reference_->number()).key_part_ : key_part_;
 }
 
 namespace internal {
@@ -144,6 +145,8 @@ void AppendQueries(const ReadRequest& more, ReadRequest* request) {
 }
 
 Result<std::string> TableCalls::ToKeyPart(const Transaction& txn, const RowId& id) {
+  if (id.is_negative())
+    return InvalidArgument("invalid id " + id.text() + ": want a number from 0, or a text");
   if (!id.reference() || !id.reference()->is_pending()) return id.key_part();
   KEEL_ASSIGN_OR_RETURN(const uint32_t insert, txn.FindInsert(*id.reference()));
   return '\0' + std::to_string(insert);

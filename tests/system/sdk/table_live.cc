@@ -345,7 +345,14 @@ TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
     EXPECT_EQ(orders_.Get(kv_, row.id.text()).value().value().user, row.value.user);
   }
   EXPECT_EQ(ids, "1:1 042: =1: 9223372036854775808: ==1: =x: ");
-  EXPECT_EQ(RowId(RowId(-7).text()).number(), -7);
+}
+
+TEST_F(Tables, ANegativeNumberIsNoId) {
+  ASSERT_TRUE(orders_.InsertWithId(kv_, "-5", {"ann"}).ok());
+  EXPECT_EQ(ErrorKindOf(orders_.Get(kv_, -5).status()), ErrorKind::kInvalidArgument);
+  EXPECT_EQ(ErrorKindOf(orders_.InsertWithId(kv_, -5, {"bob"})), ErrorKind::kInvalidArgument);
+  EXPECT_EQ(ErrorKindOf(orders_.Delete(kv_, Reference(-5))), ErrorKind::kInvalidArgument);
+  EXPECT_FALSE(RowId("-18446744073709551611").is_number());
 }
 
 TEST_F(Tables, OnlyARebuildRevivesADroppedOrFailedIndex) {

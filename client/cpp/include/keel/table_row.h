@@ -20,7 +20,7 @@ namespace keel {
 
 // The id of a row: a number, a text, or a Reference. A text such as "42" is that number. The id of
 // a key with an unpadded number, "users/42", is "=42". Numbers have the range of int64_t, so a
-// larger one is the text of its digits.
+// larger one is the text of its digits. The calls of a table refuse a negative number.
 class RowId {
  public:
   // NOLINTBEGIN(google-explicit-constructor): callers pass texts, numbers and references directly.
@@ -29,8 +29,8 @@ class RowId {
   RowId(const char* text) : RowId(std::string_view(text)) {}
   template <std::integral Integer>
   RowId(Integer number)
-      : key_part_(std::in_range<int64_t>(+number) ? KeyPart(number).text()
-                                                  : std::to_string(+number)) {}
+      : key_part_(internal::IdToKeyPart(std::to_string(+number))),
+        is_negative_(std::cmp_less(+number, 0)) {}
   RowId(Reference insert) : reference_(std::move(insert)) {}
   // NOLINTEND(google-explicit-constructor)
 
@@ -38,6 +38,7 @@ class RowId {
   [[nodiscard]] const std::optional<Reference>& reference() const { return reference_; }
   [[nodiscard]] std::string text() const { return internal::KeyPartToId(key_part()); }
   [[nodiscard]] bool is_number() const;
+  [[nodiscard]] bool is_negative() const;
   // Throws an Error if the id is a text, because any number would name another row.
   [[nodiscard]] int64_t number() const;
   // Returns the end of the row's key.
@@ -47,6 +48,7 @@ class RowId {
  private:
   std::string key_part_;
   std::optional<Reference> reference_;
+  bool is_negative_ = false;
 };
 
 template <class T>

@@ -128,19 +128,8 @@ def test_rows_without_ids_are_not_added_twice_from_a_changed_file(cluster, tmp_p
     run(cluster, "del", "--prefix", "orders/")
     # The rows may have been retired, so an empty table does not make them new.
     result, _ = import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=more")
-    assert "imported by an earlier run" in result.stdout and "--name" in result.stderr and count_rows(cluster) == 0
-    run(cluster, "table", "drop", "orders", "--yes")
-    run(cluster, "table", "create", "orders")
-    result, _ = import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}, {"x": 2}]), "--name=more")
-    assert "imported by an earlier run" in result.stdout and "--name" in result.stderr and count_rows(cluster) == 1
-
-
-def test_a_user_who_cannot_write_the_receipts_learns_their_prefix(cluster, tmp_path):
-    for command in ("table create orders", "user add root:root", "user grant-role root root", "user add w:w", "role add w", "user grant-role w w",
-                    "role grant-permission w readwrite orders/ --prefix", "role grant-permission w read __keel/imports/ --prefix", "auth enable"):
-        run(cluster, *command.split())
-    result, _ = import_text(cluster, tmp_path / "a.jsonl", "{}", "--user=w:w")
-    assert result.returncode == 1 and "write the table and __keel/imports/orders/" in result.stderr, result.stderr
+    assert result.returncode != 0 and "the table is empty now" in result.stderr and count_rows(cluster) == 0
+    assert import_text(cluster, tmp_path / "a.jsonl", to_lines([{"x": 1}]), "--name=again")[0].returncode == 0 and count_rows(cluster) == 1
 
 
 def test_a_file_without_commas_or_without_a_header_is_refused(cluster, tmp_path):

@@ -97,6 +97,22 @@ Status RowImporter::ExplainDenial(const Status& status) const {
                   std::string(kReceiptsPrefix) + options_.table + "/");
 }
 
+// Only the user knows whether the rows were retired, or were deleted to be imported again.
+Status RowImporter::CheckTableHasRows() {
+  pb::RangeRequest request;
+  request.set_key(options_.table + "/");
+  request.set_range_end(PrefixEnd(request.key()));
+  request.set_keys_only(true);
+  request.set_limit(1);
+  const auto first = calls_.Any<pb::RangeResponse>(method::kRange, request, {.is_read = true});
+  KEEL_RETURN_IF_ERROR(ExplainDenial(first.status()));
+  if (first->kvs_size() > 0 || receipt_.imported == 0) return {};
+  return FailedPrecondition(
+      "an earlier import has added " + std::to_string(receipt_.imported) +
+      " rows of this file, but the table is empty now. To import them all again, add --name "
+      "NEW_NAME. If they were retired, put only the new rows into a file");
+}
+
 // The first rows may have been refused, and corrected since, so each row may be the one.
 Status RowImporter::FindReceipt(std::span<const Entry> entries) {
   std::vector<std::string> keys;
@@ -107,7 +123,7 @@ Status RowImporter::FindReceipt(std::span<const Entry> entries) {
     if (!(*found)[i].has_value()) continue;
     KEEL_ASSIGN_OR_RETURN(receipt_, Receipt::Parse(*(*found)[i]));
     earlier_read_ = receipt_.read;
-    return entries[i].position <= earlier_read_ ? Status() : RefuseOtherFile();
+    return entries[i].position <= earlier_read_ ? CheckTableHasRows() : RefuseOtherFile();
   }
   return {};
 }

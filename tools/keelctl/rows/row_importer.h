@@ -72,6 +72,7 @@ class RowImporter {
   [[nodiscard]] std::string ReceiptKeyOf(const FileRow& row) const;
   [[nodiscard]] Status RefuseOtherFile() const;
   [[nodiscard]] Status ExplainDenial(const Status& status) const;
+  Status CheckTableHasRows();
   Status FindReceipt(std::span<const Entry> entries);
   Status Skip(Entry* entry);
 

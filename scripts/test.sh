@@ -12,7 +12,7 @@ mutants    | 13 | the tests find every known bug that is put back in
 search     | 10 | every state of small clusters of Raft cores keeps the rules of safety
 tsan       | 10 | real members under the thread sanitizer
 slow       | 15 | the larger cases of the system tests, and backups in a real S3 server
-release    | 25 | every file of ./run release installs and runs, and so does the Dockerfile
+release    | 40 | the files of ./run release and the Dockerfile work, and so do upgrades from the last version
 kubernetes | 15 | Keel as the store of a real Kubernetes node, and the Helm chart on that node"
 
 # These tests show the four main jobs on real members: running a cluster, storing data through the SDK,
@@ -215,7 +215,7 @@ stage_slow() {
 
 stage_release() {
   command_release
-  ensure_packages conformance packaging-test
+  ensure_packages conformance clients packaging-test
   run_pytest -n 0 tests/system/release
 }
 

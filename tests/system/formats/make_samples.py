@@ -2,8 +2,8 @@
 
     ./run build keeld keelctl format-bytes && sudo /usr/bin/python3 -m tests.system.formats.make_samples 0.1.0
 
-Run it once for each version that has a new format, and commit the new folder. Never replace the samples of a
-version that is published. The folder gets these files:
+Run it once for each version that has a new format, and commit the new folder. Then freeze it: write the hash
+of that commit into the file `commit` of the folder, and never replace its samples. The folder gets these files:
 
     plain.tar.gz, encrypted.tar.gz   a data directory, a snapshot, an archive, and their keys
     plain.json, encrypted.json       their contents, as the version has shown them

@@ -208,8 +208,8 @@ constexpr Command kWorldCommands[] = {
      Advance},
     {"jump", "MS", "moves the clock without running timers", true, Jump},
     {"tick", "1 2", "runs the timers of members", true, TickMember},
-    {"expire", "1 election | heartbeat | quorum", "runs this timer now, and moves no clock", true,
-     Expire},
+    {"expire", "1 election | heartbeat | quorum | transfer",
+     "runs this timer now, and moves no clock", true, Expire},
     {"campaign", "1", "lets all followers suspect their leader, and this one campaign", true,
      Campaign},
     {"elect", "1", "lets it campaign and does all work; it must become leader", true, Elect},
@@ -236,6 +236,7 @@ constexpr Command kWorldCommands[] = {
 Timer TakeTimer(Words& words) {
   if (words.TakeIf("heartbeat")) return Timer::kHeartbeat;
   if (words.TakeIf("quorum")) return Timer::kQuorum;
+  if (words.TakeIf("transfer")) return Timer::kTransfer;
   if (!words.TakeIf("election")) words.Fail("the timer is missing, as in `expire 1 election`");
   return Timer::kElection;
 }

@@ -19,7 +19,7 @@ class Inspector {
  public:
   explicit Inspector(std::string* bytes) : bytes_(bytes) {}
 
-  static void MakeDue(Raft& core, Timer timer);
+  static bool MakeDue(Raft& core, Timer timer);
   static void StopTrace(Raft& core) { core.trace_ = TraceWriter(core.id(), nullptr); }
 
   template <class... Values>
@@ -173,7 +173,8 @@ class Inspector {
 
 #undef KEEL_ENCODE_FIELDS
 
-void Inspector::MakeDue(Raft& core, Timer timer) {
+bool Inspector::MakeDue(Raft& core, Timer timer) {
+  if ((core.role() == Role::kLeader) == (timer == Timer::kElection)) return false;
   switch (timer) {
     case Timer::kElection:
       core.election_due_ = core.now_;
@@ -187,14 +188,15 @@ void Inspector::MakeDue(Raft& core, Timer timer) {
       for (Progress& peer : core.peers_)
         peer.liveness.is_active_ = peer.liveness.was_active_ = false;
       break;
+    case Timer::kTransfer:
+      if (!core.transfer_.has_value()) return false;
+      core.transfer_->deadline = core.now_;
+      break;
   }
-}
-
-bool MakeDue(Raft& core, Timer timer) {
-  if ((core.role() == Role::kLeader) == (timer == Timer::kElection)) return false;
-  Inspector::MakeDue(core, timer);
   return true;
 }
+
+bool MakeDue(Raft& core, Timer timer) { return Inspector::MakeDue(core, timer); }
 
 Raft CopyWithoutTrace(const Raft& core) {
   Raft copy = core;

@@ -12,10 +12,11 @@ enum class Timer : uint8_t {
   kElection,   // a member that does not lead campaigns
   kHeartbeat,  // a leader sends heartbeats, asks its silent peers again, and does its other duties
   kQuorum,     // a leader finds that nobody has replied, and steps down
+  kTransfer,   // a leader gives up the transfer of its leadership, and takes proposals again
 };
 
 // Makes the timer due, so that it runs at the next Tick. Returns false if the core has no such
-// timer in its role.
+// timer at the moment.
 [[nodiscard]] bool MakeDue(Raft& core, Timer timer);
 
 // Returns a copy that writes no trace, and so can outlive the original's sink.

@@ -53,6 +53,8 @@
   X(kDamagedMemberVotes, "a member that has lost entries still votes")                           \
   X(kRepairEndsEarly, "a damaged member counts as repaired as soon as it hears a leader")        \
   X(kRebuildGoesBack, "a damaged state is replaced by a snapshot that is older")                 \
+  X(kReadJoinsOthersRound, "a read joins a round that has begun for another member's read")      \
+  X(kNewVotersConfirmRead, "in a joint config, the new voters alone confirm a read")             \
   X(kSkipsAcknowledgement68, "no empty append is acknowledged, even if the leader waits for it")
 
 // The bugs of the replicated state, in kv/.

@@ -3,10 +3,16 @@
 #include <iterator>
 #include <utility>
 
+#include "base/mutant.h"
+
 namespace keel::raft {
 
 void ReadRounds::Add(PendingReads reads) {
   read_count_ += reads.ids.size();
+  if (KEEL_MUTANT(kReadJoinsOthersRound) && HasRoundInFlight() &&
+      in_flight_.back().reads.front().requester != reads.requester) {
+    return in_flight_.back().reads.push_back(std::move(reads));
+  }
   waiting_.push_back(std::move(reads));
 }
 

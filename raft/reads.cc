@@ -44,13 +44,17 @@ void Raft::ReleaseHeldReads() {
   held_.count = 0;
 }
 
-// Serves the reads whose broadcast, or a later one, a majority has confirmed.
+// Serves the reads whose broadcast, or a later one, a majority has confirmed. A joint config needs
+// both majorities, because the old voters may elect a leader that has never heard of the change.
 void Raft::ConfirmRounds() {
-  const uint64_t confirmed = MajorityValue(config(), [this](NodeId voter) {
+  const auto round_of = [this](NodeId voter) {
     if (voter == id()) return round_;
     const Progress* peer = Peer(voter);
     return peer != nullptr && peer->IsWhole() ? peer->liveness.round_acked() : 0;
-  });
+  };
+  const uint64_t confirmed = KEEL_MUTANT(kNewVotersConfirmRead) && config().IsJoint()
+                                 ? MajorityValue(*config().LeaveJoint(), round_of)
+                                 : MajorityValue(config(), round_of);
   read_scratch_.clear();
   reads_.Confirm(confirmed, &read_scratch_);
   for (const PendingReads& reads : read_scratch_) AnswerReads(reads, reads.index);

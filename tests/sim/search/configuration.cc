@@ -12,6 +12,7 @@ namespace keel::raft::search {
 namespace {
 
 constexpr char kFolder[] = "tests/sim/search/configurations";
+constexpr char kTable[] = "tests/sim/search/events.txt";
 
 Restart TakeRestart(Words& words) {
   if (words.TakeIf("wiped")) return {DiskCondition::kWiped};
@@ -48,10 +49,12 @@ Result<Choice> ParseChoice(std::string_view text) {
   return choice;
 }
 
-Result<Configuration> ReadConfiguration(const std::string& path) {
-  const Script script = Script::Parse(ReadText(path));
-  Configuration configuration{.path = path, .title = script.Title()};
-  if (configuration.title.empty()) return InvalidArgument("want a file that begins with `# TITLE`");
+Result<Configuration> ParseConfiguration(const std::string& name, const std::string& text) {
+  const Script script = Script::Parse(text);
+  if (script.Title().empty()) {
+    return InvalidArgument("want a generated name, or a file that begins with `# TITLE`");
+  }
+  Configuration configuration{.name = name, .text = text};
   for (const ScriptLine& line : script.lines) {
     if (!line.is_command) continue;
     Words words(line.text);
@@ -70,24 +73,84 @@ Result<Configuration> ReadConfiguration(const std::string& path) {
   return configuration;
 }
 
+// A first state or an event of the table.
+struct Row {
+  std::string name;
+  std::string lines;  // its part of a configuration
+  bool is_quick = false;
+};
+
+struct Table {
+  std::vector<Row> starts;
+  std::vector<Row> events;
+};
+
+Result<Table> ReadTable() {
+  Table table;
+  const Script script = Script::Parse(ReadText(kTable));
+  for (const ScriptLine& line : script.lines) {
+    if (!line.is_command) continue;
+    Words words(line.text);
+    const std::string kind = words.Take("start or event");
+    Row row{.name = words.Take("a name"), .is_quick = words.TakeIf("quick")};
+    if (!words.ok() || !words.AtEnd() || (kind != "start" && kind != "event")) {
+      return InvalidArgument(line.text + ": want `start NAME [quick]` or `event NAME [quick]`");
+    }
+    for (const std::string& indented : line.trace) row.lines += indented + "\n";
+    (kind == "start" ? table.starts : table.events).push_back(std::move(row));
+  }
+  if (table.starts.empty()) return NotFound("not found: run this in the root of the source tree");
+  return table;
+}
+
+Result<Configuration> Combine(const Row& start, const Row& a, const Row& b, const Row& c) {
+  const std::string name = start.name + ":" + a.name + "+" + b.name + "+" + c.name;
+  const std::string text = "# " + name + "\n" + start.lines + a.lines + b.lines + c.lines;
+  KEEL_ASSIGN_OR_RETURN(Configuration configuration, ParseConfiguration(name, text));
+  configuration.is_quick = start.is_quick && a.is_quick && b.is_quick && c.is_quick;
+  configuration.is_generated = true;
+  return configuration;
+}
+
+// Returns a configuration for each first state and each three events of the table.
+Result<std::vector<Configuration>> GenerateConfigurations() {
+  KEEL_ASSIGN_OR_RETURN(const Table table, ReadTable());
+  std::vector<Configuration> generated;
+  const auto end = table.events.end();
+  for (const Row& start : table.starts) {
+    for (auto a = table.events.begin(); a != end; ++a) {
+      for (auto b = a + 1; b != end; ++b) {
+        for (auto c = b + 1; c != end; ++c) {
+          KEEL_ASSIGN_OR_RETURN(generated.emplace_back(), Combine(start, *a, *b, *c));
+        }
+      }
+    }
+  }
+  return generated;
+}
+
+std::vector<std::string> AllNames(const std::vector<Configuration>& generated) {
+  std::vector<std::string> names;
+  for (const Configuration& configuration : generated) names.push_back(configuration.name);
+  for (const auto& file : std::filesystem::directory_iterator(kFolder)) {
+    names.push_back(file.path());
+  }
+  std::sort(names.begin() + std::ssize(generated), names.end());
+  return names;
+}
+
 }  // namespace
 
-Result<std::vector<Configuration>> ReadConfigurations(std::vector<std::string> paths) {
-  if (paths.empty()) {
-    std::error_code error;
-    for (const auto& file : std::filesystem::directory_iterator(kFolder, error)) {
-      paths.push_back(file.path());
-    }
-    if (paths.empty()) {
-      return NotFound(std::string(kFolder) +
-                      " is missing: run this in the root of the source tree");
-    }
-    std::ranges::sort(paths);
-  }
+Result<std::vector<Configuration>> ReadConfigurations(const std::vector<std::string>& names) {
+  const Result<std::vector<Configuration>> generated = GenerateConfigurations();
+  if (!generated.ok()) return generated.status().WithContext(kTable);
   std::vector<Configuration> configurations;
-  for (const std::string& path : paths) {
-    const Result<Configuration> configuration = ReadConfiguration(path);
-    if (!configuration.ok()) return configuration.status().WithContext(path);
+  for (const std::string& name : names.empty() ? AllNames(*generated) : names) {
+    const auto found = std::ranges::find(*generated, name, &Configuration::name);
+    const Result<Configuration> configuration = found != generated->end()
+                                                    ? Result<Configuration>(*found)
+                                                    : ParseConfiguration(name, ReadText(name));
+    if (!configuration.ok()) return configuration.status().WithContext(name);
     configurations.push_back(*configuration);
   }
   return configurations;

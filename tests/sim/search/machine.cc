@@ -151,6 +151,7 @@ void Machine::Step(const Event& event) {
   const Input input{now_, event};
   Output out;
   core_->Step({&input, 1}, out);
+  core_->CheckInvariants();
 
   const bool leads = core_->role() == Role::kLeader;
   if (leads && !led) CheckElected();
@@ -276,8 +277,12 @@ void Machine::CheckCommitted(Index commit_before, const Config& config) {
 
 void Machine::CheckDisk() {
   const Durability& durable = core_->durability();
-  Require(durable.vote() == disk_.vote() &&
-              IsOnDisk(disk_, durable.index(), core_->log().TermAt(durable.index())),
+  // A snapshot that is still being written may have taken the entry, and its term, out of memory.
+  const bool has_entry =
+      durable.index() < core_->log().base().index
+          ? durable.index() <= disk_.last()
+          : IsOnDisk(disk_, durable.index(), core_->log().TermAt(durable.index()));
+  Require(durable.vote() == disk_.vote() && has_entry,
           "counts something as durable that its disk does not hold");
   Require(disk_.Defect().empty(), "writes a log that it could not start from");
   Require(disk_.HasWaiting() || disk_.last() == core_->log().last().index,

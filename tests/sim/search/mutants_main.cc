@@ -1,13 +1,16 @@
 // keel-search-mutants checks that the search finds known bugs (mutants) of the Raft core.
 //
-//   keel-search-mutants                     each configuration must find the mutants that it names
-//   keel-search-mutants --mutant NAME FILE  prints the shortest run that shows this mutant
+//   keel-search-mutants                                hunts every mutant that breaks safety
+//   keel-search-mutants --mutant NAME [CONFIGURATION]  prints a run that shows this mutant
 //
-// A mutant counts as found only if the printed scenario also fails under the rules of the other
-// tests.
+// A configuration must find the mutants that it names, and some generated one must find each of the
+// others. A mutant counts as found only if the printed scenario also fails under the rules of the
+// other tests.
 #include <algorithm>
 #include <cstdio>
+#include <functional>
 #include <map>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -28,7 +31,7 @@ const std::map<std::string, Mutant> kMutants = {
 };
 
 // These stop or disturb a cluster, or waste its resources, but lose no data. The search checks only
-// safety. Every other mutant must be named by a configuration.
+// safety, and must find every other mutant.
 constexpr Mutant kNotAboutSafety[] = {
     Mutant::kNoAutoLeave15,       Mutant::kJointNoSelfVote17,     Mutant::kRecoveredJoint18,
     Mutant::kStepsDownInJoint19,  Mutant::kRemovedLeaderWedges20, Mutant::kRemovedDisrupts21,
@@ -39,28 +42,44 @@ constexpr Mutant kNotAboutSafety[] = {
 // This one needs three changes of the members: an id is removed, added again, and promoted.
 constexpr Mutant kBeyondTheBounds = Mutant::kIdReused22;
 
-// Returns the scenario that shows the active mutant, or "".
-std::string FindScenario(const Configuration& configuration) {
-  const ChildResult child = RunInChild([&] {
-    const SearchResult result = Search(configuration);
-    if (!result.violation.empty()) std::fputs(result.scenario.c_str(), stdout);
-  });
-  KEEL_CHECK(!child.has_crashed || !child.output.empty())
-      << "the search has crashed: try keel-search " << configuration.path;
-  return child.output;
+struct Counterexample {
+  std::string configuration;  // its name
+  std::string scenario;       // empty if all states keep all rules
+};
+
+// Searches the configurations in their order, until one shows the active mutant.
+Counterexample FindScenario(std::span<const Configuration> configurations) {
+  for (const Configuration& configuration : configurations) {
+    const ChildResult child = RunInChild([&] {
+      const SearchResult result = Search(configuration);
+      if (!result.violation.empty()) std::fputs(result.scenario.c_str(), stdout);
+    });
+    KEEL_CHECK(!child.has_crashed || !child.output.empty())
+        << "the search has crashed: try keel-search " << configuration.name;
+    if (!child.output.empty()) return {configuration.name, child.output};
+  }
+  return {};
 }
 
-bool Finds(const Configuration& configuration, const std::string& name) {
+// Returns the generated configurations. The quick ones come first, to keep the hunt short.
+std::vector<Configuration> OnlyGenerated(std::vector<Configuration> configurations) {
+  std::erase_if(configurations, [](const Configuration& one) { return !one.is_generated; });
+  std::ranges::stable_sort(configurations, std::greater(), &Configuration::is_quick);
+  return configurations;
+}
+
+bool Finds(std::span<const Configuration> configurations, const std::string& name) {
   if (!kMutants.contains(name)) {
-    std::printf("%s names the unknown mutant %s\n", configuration.path.c_str(), name.c_str());
+    std::printf("%s names the unknown mutant %s\n", configurations[0].name.c_str(), name.c_str());
     return false;
   }
   mutants::active = kMutants.at(name);
-  const std::string scenario = FindScenario(configuration);
+  const auto [configuration, scenario] = FindScenario(configurations);
   const std::string finding = scenario.empty() ? "" : FirstFinding(scenario);
   const bool is_found = finding.find("violation: ") != std::string::npos ||
                         finding.find("CHECK") != std::string::npos;
-  const std::string why = scenario.empty() ? configuration.path : Script::Parse(scenario).Title();
+  const std::string why = scenario.empty() ? "all states keep all rules"
+                                           : configuration + ": " + Script::Parse(scenario).Title();
   std::printf("%-28s %-9s %s\n", name.c_str(), is_found ? "killed" : "SURVIVED", why.c_str());
   return is_found;
 }
@@ -69,14 +88,13 @@ int FindAll(const std::vector<Configuration>& configurations) {
   std::map<std::string, bool> found;
   for (const Configuration& configuration : configurations) {
     for (const std::string& name : configuration.finds) {
-      found.try_emplace(name, true).first->second &= Finds(configuration, name);
+      found.try_emplace(name, true).first->second &= Finds({&configuration, 1}, name);
     }
   }
+  const std::vector<Configuration> generated = OnlyGenerated(configurations);
   for (const auto& [name, mutant] : kMutants) {
     if (mutant == kBeyondTheBounds || std::ranges::count(kNotAboutSafety, mutant) != 0) continue;
-    if (found.try_emplace(name, false).second) {
-      std::printf("%-28s SURVIVED  no configuration names it\n", name.c_str());
-    }
+    if (!found.contains(name)) found[name] = Finds(generated, name);
   }
   const auto survived = static_cast<size_t>(
       std::ranges::count_if(found, [](const auto& one) { return !one.second; }));
@@ -84,23 +102,8 @@ int FindAll(const std::vector<Configuration>& configurations) {
   return survived == 0 ? 0 : 1;
 }
 
-int Main(const std::vector<std::string>& arguments) {
-  const bool is_one =
-      arguments.size() == 3 && arguments[0] == "--mutant" && kMutants.contains(arguments[1]);
-  if (!is_one && !arguments.empty()) {
-    std::fputs(
-        "usage: keel-search-mutants [--mutant NAME FILE]; base/mutant_list.h has the names\n",
-        stderr);
-    return 2;
-  }
-  const auto configurations = ReadConfigurations(is_one ? std::vector{arguments[2]} : arguments);
-  if (!configurations.ok()) {
-    std::fprintf(stderr, "%s\n", std::string(configurations.status().message()).c_str());
-    return 2;
-  }
-  if (!is_one) return FindAll(*configurations);
-  mutants::active = kMutants.at(arguments[1]);
-  const std::string scenario = FindScenario(configurations->front());
+int PrintScenario(std::span<const Configuration> configurations) {
+  const std::string scenario = FindScenario(configurations).scenario;
   const ChildResult traced =
       RunInChild([&] { std::fputs(RunScenario(scenario).rewritten.c_str(), stdout); });
   std::fputs(scenario.empty()     ? "All states keep all rules.\n"
@@ -108,6 +111,28 @@ int Main(const std::vector<std::string>& arguments) {
                                   : traced.output.c_str(),
              stdout);
   return scenario.empty() ? 1 : 0;
+}
+
+int Main(const std::vector<std::string>& arguments) {
+  const bool is_one = (arguments.size() == 2 || arguments.size() == 3) &&
+                      arguments[0] == "--mutant" && kMutants.contains(arguments[1]);
+  if (!is_one && !arguments.empty()) {
+    std::fputs(
+        "usage: keel-search-mutants [--mutant NAME [CONFIGURATION]]\n"
+        "base/mutant_list.h has the names. The default is all generated configurations.\n",
+        stderr);
+    return 2;
+  }
+  std::vector<std::string> names;
+  if (arguments.size() == 3) names.push_back(arguments[2]);
+  const auto configurations = ReadConfigurations(names);
+  if (!configurations.ok()) {
+    std::fprintf(stderr, "%s\n", std::string(configurations.status().message()).c_str());
+    return 2;
+  }
+  if (!is_one) return FindAll(*configurations);
+  mutants::active = kMutants.at(arguments[1]);
+  return PrintScenario(names.empty() ? OnlyGenerated(*configurations) : *configurations);
 }
 
 }  // namespace

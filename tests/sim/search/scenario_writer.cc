@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/check.h"
+#include "base/text.h"
 
 namespace keel::raft::search {
 
@@ -32,8 +33,12 @@ std::string BytesOf(const Message& message) {
 
 }  // namespace
 
-ScenarioWriter::ScenarioWriter(const std::vector<std::string>& setup) {
-  for (const std::string& command : setup) Add("quietly " + command);
+ScenarioWriter::ScenarioWriter(const Configuration& configuration) {
+  commands_ = "#\n# `keel-search " + configuration.name + "` searches this configuration:\n#\n";
+  for (const std::string& line : Split(configuration.text, '\n')) {
+    if (!line.empty() && !line.starts_with('#')) commands_ += "#   " + line + "\n";
+  }
+  for (const std::string& command : configuration.setup) Add("quietly " + command);
   Add("hold");
   Add("stall-disk 1 2 3");
 }

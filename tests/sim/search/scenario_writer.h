@@ -15,8 +15,8 @@ namespace keel::raft::search {
 
 class ScenarioWriter {
  public:
-  // Performs the commands of `setup`.
-  explicit ScenarioWriter(const std::vector<std::string>& setup);
+  // Performs the commands that lead to the first state. The scenario quotes the configuration.
+  explicit ScenarioWriter(const Configuration& configuration);
 
   [[nodiscard]] Cluster& cluster() { return context_.cluster(); }
   // Returns the scenario without its trace. May be called once.

@@ -1,6 +1,7 @@
 #include "tests/sim/search/search.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdio>
 #include <deque>
 #include <optional>
@@ -20,7 +21,7 @@ class BreadthFirst {
  public:
   explicit BreadthFirst(const Configuration& configuration)
       : configuration_(configuration),
-        model_(ScenarioWriter(configuration.setup).cluster(), configuration.choices) {}
+        model_(ScenarioWriter(configuration).cluster(), configuration.choices) {}
 
   SearchResult Run();
   void PrintRunToFailedCheck(const char* message);
@@ -49,6 +50,7 @@ class BreadthFirst {
   uint32_t current_ = kNone;
   std::optional<Move> move_;
   uint32_t next_depth_begins_ = 0;
+  uint32_t effective_choices_ = 0;  // one bit for each choice that has changed a member
   std::vector<Move> moves_;
   std::optional<std::vector<Performed>> run_;  // the actions of the path, once it is repeated
 };
@@ -63,17 +65,21 @@ SearchResult BreadthFirst::Run() {
     Expand();
     if (++result.states % kStatesPerReport == 0) {
       std::fprintf(stderr, "%s: %zu states so far, at depth %zu; %zu wait\n",
-                   configuration_.path.c_str(), result.states, Path().size(),
+                   configuration_.name.c_str(), result.states, Path().size(),
                    visits_.size() - next);
     }
   }
   result.member_states = model_.member_state_count();
   result.moves = Path().size();
   result.violation = model_.violation();
+  const auto idle = static_cast<size_t>(std::countr_one(effective_choices_));
+  if (idle < configuration_.choices.size()) {
+    result.idle_choice = configuration_.choices[idle].front().command;
+  }
   RepeatPath();
   result.scenario =
-      ScenarioWriter(configuration_.setup)
-          .Write(result.violation.empty() ? configuration_.title : result.violation, *run_);
+      ScenarioWriter(configuration_)
+          .Write(result.violation.empty() ? "The farthest state" : result.violation, *run_);
   return result;
 }
 
@@ -84,6 +90,7 @@ void BreadthFirst::Expand() {
     move_ = move;
     const State next = model_.After(state, move);
     if (!model_.violation().empty()) return;
+    if (next.members != state.members) effective_choices_ |= next.used_choices ^ state.used_choices;
     Add(next);
   }
   move_.reset();
@@ -125,7 +132,7 @@ void BreadthFirst::RepeatPath() {
 void BreadthFirst::PrintRunToFailedCheck(const char* message) {
   if (!run_.has_value()) return RepeatPath();
   SetCheckFailureHook(nullptr);
-  std::fputs(ScenarioWriter(configuration_.setup).Write(message, *run_).c_str(), stdout);
+  std::fputs(ScenarioWriter(configuration_).Write(message, *run_).c_str(), stdout);
   std::fflush(stdout);
 }
 

@@ -12,6 +12,8 @@ struct SearchResult {
   size_t member_states = 0;
   size_t moves = 0;       // in `scenario`
   std::string violation;  // empty if all states keep all rules
+  // The command of a choice that has changed its member in no state, and so tests nothing, or "".
+  std::string idle_choice;
   // A shortest run that breaks the rule, or else a shortest run to the farthest state.
   std::string scenario;
 };

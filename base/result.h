@@ -6,6 +6,7 @@
 // stays a (moved-from) value, and a failure stays a failure. Threads must not share a Result.
 #pragma once
 
+#include <memory>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -31,47 +32,63 @@ class [[nodiscard]] Result {
   // NOLINTBEGIN(google-explicit-constructor): `return` must work for a value and for a Status.
   // Takes anything that T can be built from, including move-only types.
   template <class U = T, class = std::enable_if_t<kBuildsValue<U>>>
-  Result(U&& value) : state_(std::in_place_index<kValue>, std::forward<U>(value)) {}
+  Result(U&& value) {
+    std::construct_at(std::addressof(value_), std::forward<U>(value));
+  }
 
-  Result(Status failure) : state_(std::in_place_index<kFailure>, std::move(failure)) {
-    KEEL_CHECK(!std::get<kFailure>(state_).ok())
-        << "a Result was built from an OK Status: return a value instead";
+  Result(Status failure) : failure_(std::move(failure)) {
+    if (ok()) FailWithoutFailure();
   }
   // NOLINTEND(google-explicit-constructor)
 
   // Asio's co_spawn and use_future pass such a Result beside an exception.
   explicit Result() : Result(Unknown("an exception was thrown instead of a result")) {}
-  Result(const Result&) = default;
-  Result& operator=(const Result&) = default;
-  ~Result() = default;
+  ~Result() {
+    if (ok()) value_.~T();
+  }
 
+  Result(const Result& other)
+    requires std::is_copy_constructible_v<T>
+      : failure_(other.failure_) {
+    if (ok()) std::construct_at(std::addressof(value_), other.value_);
+  }
   // NOLINTNEXTLINE(performance-noexcept-move-constructor): that depends on T.
   Result(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>)
-      : state_(Take(std::move(other))) {}
+      : failure_(other.status()) {
+    if (ok()) std::construct_at(std::addressof(value_), std::move(other.value_));
+  }
 
-  Result& operator=(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T> &&
-                                             std::is_nothrow_move_assignable_v<T>) {
-    if (this != &other) state_ = Take(std::move(other));
+  // The argument is a copy, so it may come from this Result itself, or from a part of its value.
+  Result& operator=(Result other) noexcept(std::is_nothrow_move_constructible_v<T> &&
+                                           std::is_nothrow_move_assignable_v<T>) {
+    if (ok() && other.ok()) {
+      value_ = std::move(other.value_);
+    } else if (ok()) {
+      value_.~T();
+    } else if (other.ok()) {
+      std::construct_at(std::addressof(value_), std::move(other.value_));
+    }
+    failure_ = other.status();
     return *this;
   }
 
-  [[nodiscard]] bool ok() const { return state_.index() == kValue; }
+  [[nodiscard]] bool ok() const { return failure_.ok(); }
 
   // Returns OK when there is a value.
-  [[nodiscard]] Status status() const { return ok() ? Status() : std::get<kFailure>(state_); }
+  [[nodiscard]] Status status() const { return ok() ? Status() : failure_; }
 
   [[nodiscard]] T& value() & {
     CheckHasValue();
-    return std::get<kValue>(state_);
+    return value_;
   }
   [[nodiscard]] const T& value() const& {
     CheckHasValue();
-    return std::get<kValue>(state_);
+    return value_;
   }
   // This moves the value out, so that `for (auto& each : *Call())` does not outlive it.
   [[nodiscard]] T value() && {
     CheckHasValue();
-    return std::get<kValue>(std::move(state_));
+    return std::move(value_);
   }
 
   [[nodiscard]] T& operator*() & { return value(); }
@@ -90,29 +107,24 @@ class [[nodiscard]] Result {
 
   template <class U>
   [[nodiscard]] T value_or(U&& fallback) const& {
-    return ok() ? std::get<kValue>(state_) : static_cast<T>(std::forward<U>(fallback));
+    return ok() ? value_ : static_cast<T>(std::forward<U>(fallback));
   }
   template <class U>
   [[nodiscard]] T value_or(U&& fallback) && {
-    return ok() ? std::get<kValue>(std::move(state_)) : static_cast<T>(std::forward<U>(fallback));
+    return ok() ? std::move(value_) : static_cast<T>(std::forward<U>(fallback));
   }
 
  private:
-  static constexpr size_t kFailure = 0;
-  static constexpr size_t kValue = 1;
-  using State = std::variant<Status, T>;
-
-  // A failure is copied, not moved, because a moved-from Status would read as OK.
-  static State Take(Result&& other) {
-    if (other.ok()) return State(std::in_place_index<kValue>, std::move(*other));
-    return State(std::in_place_index<kFailure>, std::get<kFailure>(other.state_));
-  }
-
   void CheckHasValue() const {
-    if (!ok()) FailWithoutValue(std::get<kFailure>(state_));
+    if (!ok()) FailWithoutValue(failure_);
   }
 
-  State state_;
+  // The value exists exactly while the Status is OK. A std::variant would say the same, but nearly
+  // every file has dozens of these types, and their variants are slow to compile.
+  Status failure_;
+  union {
+    T value_;
+  };
 };
 
 }  // namespace keel

@@ -115,6 +115,11 @@ namespace {
 std::atomic<void (*)(const Status&)> missing_value_handler = nullptr;
 }  // namespace
 
+void FailWithoutFailure() {
+  KEEL_CHECK(false) << "a Result was built from an OK Status: return a value instead";
+  std::abort();
+}
+
 void SetMissingValueHandler(void (*handler)(const Status&)) { missing_value_handler = handler; }
 
 void FailWithoutValue(const Status& failure) {

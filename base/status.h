@@ -126,6 +126,8 @@ class [[nodiscard]] Status {
 // libkeel sets to throw keel::Error. Without one, as in keeld, it stops the process.
 [[noreturn, gnu::cold]] void FailWithoutValue(const Status& failure);
 void SetMissingValueHandler(void (*handler)(const Status&));
+// Stops the program, because a Result was built from an OK Status.
+[[noreturn, gnu::cold]] void FailWithoutFailure();
 
 }  // namespace keel
 

@@ -1,4 +1,5 @@
 # The folders of the server that are libraries of their own, lowest layer first.
+keel_without_exceptions()
 foreach(folder node auth console log metrics peer storage/encryption backup api etcd_import)
   add_subdirectory(${folder})
 endforeach()

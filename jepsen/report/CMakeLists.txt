@@ -1,5 +1,6 @@
 # This library writes the report about a run as a single HTML file. The style, the script and the
 # chart library are compiled in, so that the program needs no other file and the page no network.
+keel_optimise_little()
 set(KEEL_D3 /usr/share/javascript/d3/d3.min.js CACHE FILEPATH "D3 3.5, from the package libjs-d3")
 set(assets ${CMAKE_CURRENT_SOURCE_DIR}/assets)
 set(styles ${PROJECT_SOURCE_DIR}/server/console/pages/base.css ${assets}/report.css)

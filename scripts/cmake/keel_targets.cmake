@@ -9,10 +9,9 @@
 #
 # Without SOURCES, a target has the files of its folder, and of the subfolders that have no CMakeLists.txt.
 #
-# MUTANTS on a library also creates its variant <name>_mutants. Files that name a mutant are
-# compiled again with KEEL_MUTANTS=1; for the others, the existing objects are used. The variant
-# links the same variant of its DEPS, and is built only if another target needs it. MUTANTS on a
-# program links that variant. Such programs are built only on request.
+# MUTANTS on a library also creates its variant <name>_mutants, which is compiled with KEEL_MUTANTS=1.
+# The variant links the same variant of its DEPS, and is built only if another target needs it.
+# MUTANTS on a program links that variant. Such programs are built only on request.
 
 # Maps the names of libraries to their variant: raft -> raft_mutants.
 function(keel_flavoured out suffix)
@@ -20,79 +19,29 @@ function(keel_flavoured out suffix)
   set(${out} ${ARGN} PARENT_SCOPE)
 endfunction()
 
-# Lets the compiler read several files of target `name` as one, KEEL_UNITY at a time, so that it
-# reads their headers once. In a library with MUTANTS, files that name one have separate groups,
-# whose objects keel_add_library recognises by their names.
-function(keel_group_sources name has_mutants)
+# Lets the compiler read several files of target `name` as one, so that it reads their headers once.
+# The groups have equal sizes, and at most KEEL_UNITY files.
+function(keel_group_sources name)
   if(NOT KEEL_UNITY)
     return()
   endif()
-  foreach(kind plain mutated)
-    set(files "")
-    foreach(file ${ARGN})
-      set(named "")
-      if(has_mutants)
-        keel_names_mutant(named ${file})
-      endif()
-      if((named AND kind STREQUAL "mutated") OR (NOT named AND kind STREQUAL "plain"))
-        list(APPEND files ${file})
-      endif()
-    endforeach()
-    set(number 0)
-    foreach(file ${files})
-      math(EXPR group "${number} / ${KEEL_UNITY}")
-      set_source_files_properties(${file} PROPERTIES UNITY_GROUP ${kind}_${group})
-      math(EXPR number "${number} + 1")
-    endforeach()
+  list(LENGTH ARGN count)
+  math(EXPR groups "(${count} + ${KEEL_UNITY} - 1) / ${KEEL_UNITY}")
+  set(number 0)
+  foreach(file ${ARGN})
+    math(EXPR group "${number} * ${groups} / ${count}")
+    set_source_files_properties(${file} PROPERTIES UNITY_GROUP ${group})
+    math(EXPR number "${number} + 1")
   endforeach()
   set_target_properties(${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
 endfunction()
 
-function(keel_names_mutant out file)
-  set(lines "")
-  if(EXISTS ${file} OR EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${file})
-    file(STRINGS ${file} lines REGEX "[Mm]utant|MUTANT" LIMIT_COUNT 1)
-  endif()
-  set(${out} "${lines}" PARENT_SCOPE)
-endfunction()
-
-# Splits the files of a library for its mutant variant: `mutated` gets the files that name a mutant,
-# and `objects` the existing objects of all others. No header depends on mutants, so these objects
-# are the same in both variants.
-function(keel_split_by_mutants mutated objects name)
-  set(found "")
-  set(rest "$<TARGET_OBJECTS:${name}>")
-  foreach(file ${ARGN})
-    keel_names_mutant(named ${file})
-    if(named)
-      list(APPEND found ${file})
-      if(file MATCHES "^(/|\\.\\.)")
-        get_filename_component(file ${file} NAME)
-      endif()
-      string(REPLACE "." "\\." file ${file})
-      set(rest "$<FILTER:${rest},EXCLUDE,/${file}\\.o>")
-    endif()
-  endforeach()
-  if(KEEL_UNITY)
-    set(rest "$<FILTER:$<TARGET_OBJECTS:${name}>,EXCLUDE,/unity_mutated_>")
-  endif()
-  # CMake runs again after a change, because the change may add the first mutant to a file.
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${ARGN})
-  set(${mutated} ${found} PARENT_SCOPE)
-  set(${objects} ${rest} PARENT_SCOPE)
-endfunction()
-
-function(keel_add_library name suffix has_mutants)
-  cmake_parse_arguments(PARSE_ARGV 3 arg "" "" "DEPS;LINKS;SOURCES")
+function(keel_add_library name suffix)
+  cmake_parse_arguments(PARSE_ARGV 2 arg "" "" "DEPS;LINKS;SOURCES")
   keel_flavoured(deps "${suffix}" ${arg_DEPS})
-  set(files ${arg_SOURCES})
-  set(objects "")
-  if(suffix AND files)
-    keel_split_by_mutants(files objects ${name} ${arg_SOURCES})
-  endif()
   if(arg_SOURCES)
-    add_library(${name}${suffix} STATIC ${files} ${objects})
-    keel_group_sources(${name}${suffix} ${has_mutants} ${files})
+    add_library(${name}${suffix} STATIC ${arg_SOURCES})
+    keel_group_sources(${name}${suffix} ${arg_SOURCES})
     set(scope PUBLIC)
   else()
     add_library(${name}${suffix} INTERFACE)
@@ -105,7 +54,7 @@ function(keel_add_library name suffix has_mutants)
   endif()
   if(suffix)
     target_compile_definitions(${name}${suffix} ${scope} KEEL_MUTANTS=1)
-    set_target_properties(${name}${suffix} PROPERTIES EXCLUDE_FROM_ALL TRUE LINKER_LANGUAGE CXX)
+    set_target_properties(${name}${suffix} PROPERTIES EXCLUDE_FROM_ALL TRUE)
   endif()
 endfunction()
 
@@ -130,9 +79,9 @@ function(keel_library name)
       list(REMOVE_ITEM arg_SOURCES ${arg_EXCLUDE})
     endif()
   endif()
-  keel_add_library(${name} "" ${arg_MUTANTS} DEPS ${arg_DEPS} LINKS ${arg_LINKS} SOURCES ${arg_SOURCES})
+  keel_add_library(${name} "" DEPS ${arg_DEPS} LINKS ${arg_LINKS} SOURCES ${arg_SOURCES})
   if(arg_MUTANTS)
-    keel_add_library(${name} _mutants TRUE DEPS ${arg_DEPS} LINKS ${arg_LINKS} SOURCES ${arg_SOURCES})
+    keel_add_library(${name} _mutants DEPS ${arg_DEPS} LINKS ${arg_LINKS} SOURCES ${arg_SOURCES})
   endif()
 endfunction()
 
@@ -144,7 +93,7 @@ function(keel_program name)
   endif()
   keel_flavoured(deps "${suffix}" ${arg_DEPS})
   add_executable(${name} ${arg_SOURCES})
-  keel_group_sources(${name} FALSE ${arg_SOURCES})
+  keel_group_sources(${name} ${arg_SOURCES})
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${deps} ${arg_LINKS} Threads::Threads)
   if("GTest::gtest" IN_LIST arg_LINKS)

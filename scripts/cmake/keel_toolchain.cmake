@@ -28,12 +28,20 @@ if(KEEL_LINE_NUMBERS OR KEEL_SANITIZE)
   add_compile_options(-g1)
 endif()
 set(CMAKE_CXX_FLAGS_DEBUG "-Og -g")
-# keelctl and keel-sandbox mostly wait for the network, and their heavy work is in the libraries below
-# them. So their own folders call this, which saves a quarter of the compiler's time. Since g++ 13,
-# headers that were compiled with -O2 do not fit such files.
+# keelctl, keel-sandbox and keel-jepsen mostly wait for the network, and their heavy work is in the
+# libraries below them. So their own folders call this, which saves a quarter of the compiler's time.
+# Since g++ 13, headers that were compiled with -O2 do not fit such files.
 macro(keel_optimise_little)
   add_compile_options(-Og)
   set(KEEL_PCH_NAME keel_pch_tools)
+endmacro()
+# Only Asio, the reader of TOML and libkeel use exceptions. Folders that need none of these call this.
+# The compiler then leaves out the clean-up for exceptions, which took a sixth of its time. A folder
+# whose templates must throw for others, as those of the JSON library do for libkeel, must not call it:
+# the linker keeps only one copy of each.
+macro(keel_without_exceptions)
+  add_compile_options(-fno-exceptions)
+  set(KEEL_PCH_NAME keel_pch_no_exceptions)
 endmacro()
 add_compile_definitions(_GLIBCXX_ASSERTIONS)
 

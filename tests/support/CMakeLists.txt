@@ -1,3 +1,5 @@
+keel_without_exceptions()
+
 foreach(folder simfs raft kv net node api)
   add_subdirectory(${folder})
 endforeach()

@@ -1,9 +1,9 @@
 #include "server/backup/s3/credentials.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <pugixml.hpp>
 
+#include "base/document/value.h"
 #include "base/process/command_output.h"
 #include "base/text.h"
 #include "base/timestamp.h"
@@ -27,10 +27,10 @@ uint64_t ParseExpiration(std::string text) {
 
 // Commands, containers and the metadata service all give this JSON.
 Result<Credentials> ParseCredentials(const std::string& text, const std::string& source) {
-  const nlohmann::json object = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
+  const document::Value object = document::ParseJson(text).value_or(document::Value());
   const auto field = [&](const char* name) {
-    const auto found = object.find(name);
-    return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+    const document::Value* const found = object.Find(name);
+    return found != nullptr && found->kind == document::Value::Kind::kString ? found->text : "";
   };
   if (field("AccessKeyId").empty() || field("SecretAccessKey").empty()) {
     return FailedPrecondition(source + " gave no JSON with AccessKeyId and SecretAccessKey");

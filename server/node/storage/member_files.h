@@ -19,6 +19,8 @@
 //   start_reserve
 //             disk space for a start on a full disk (server/storage/disk_space.h)
 //
+// A restore must know every entry of a member, so list a new one in data_exchange.cc too.
+//
 // The member's id is drawn at random when the directory is created, and exists only there. If the
 // directory is lost, the member must be replaced by one with a new id (pitfall 54). Every error
 // says what is wrong and what to do. All calls block; one thread at a time may make them.

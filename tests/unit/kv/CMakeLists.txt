@@ -1,3 +1,5 @@
+keel_without_exceptions()
+
 keel_find_sources(sources *_test.cc)
 list(REMOVE_ITEM sources model_test.cc)
 if(KEEL_SANITIZE MATCHES "thread")  # see tests/support/kv

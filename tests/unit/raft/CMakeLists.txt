@@ -1,3 +1,5 @@
+keel_without_exceptions()
+
 # Tests that need whole cores use the test cluster of tests/support.
 keel_test(raft_test DEPS raft raft_support)
 

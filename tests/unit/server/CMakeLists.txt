@@ -1,3 +1,5 @@
+keel_without_exceptions()
+
 foreach(folder node api backup auth peer)
   add_subdirectory(${folder})
 endforeach()

@@ -66,7 +66,7 @@ class NodeValuesTest : public testing::Test {
 };
 
 TEST_F(NodeValuesTest, AReadOfAnIdleMemberDoesNotPassTheRecordsOfItsLastSync) {
-  constexpr int kKeys = 60;  // a larger write would sync the store at once
+  constexpr int kSmallKeys = 60;  // a larger write would sync the store at once
   // The restart makes an SSTable. Without one, LevelDB passes records without comparing them.
   SimMember& member = Follower();
   ASSERT_TRUE(Apply(kv::PutOp{.key = "z", .value = "v"}));
@@ -76,7 +76,7 @@ TEST_F(NodeValuesTest, AReadOfAnIdleMemberDoesNotPassTheRecordsOfItsLastSync) {
   ASSERT_TRUE(cluster_.RunUntilEqual());
   cluster_.world().RunFor(400'000);  // the first idle moment renews the view in any case
   kv::TxnOp txn;
-  for (int i = 0; i < kKeys; ++i) {
+  for (int i = 0; i < kSmallKeys; ++i) {
     txn.success.emplace_back(kv::PutOp{.key = "k" + std::to_string(i), .value = "v"});
   }
   ASSERT_TRUE(Apply(txn));
@@ -89,7 +89,7 @@ TEST_F(NodeValuesTest, AReadOfAnIdleMemberDoesNotPassTheRecordsOfItsLastSync) {
   const uint64_t while_idle = cost_of_read();
   ASSERT_TRUE(Apply(kv::PutOp{.key = "z", .value = "v"}));  // each write makes a new view
   ASSERT_TRUE(cluster_.RunUntilEqual());
-  EXPECT_LT(while_idle, cost_of_read() + kKeys / 2);
+  EXPECT_LT(while_idle, cost_of_read() + kSmallKeys / 2);
 }
 
 TEST_F(NodeValuesTest, ValuesOutliveTheLogAndAreWrittenOnce) {

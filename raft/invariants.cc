@@ -181,7 +181,7 @@ void Progress::CheckInvariants() const {
   KEEL_CHECK(match < flow.next);
   flow.inflight.CheckInvariants(*this);
 
-  // What is left of another state would pause the flow, or end it too early.
+  // A leftover of another state would pause the flow, or end it too early.
   KEEL_CHECK(flow.state == FlowState::kReplicate || flow.inflight.messages() == 0);
   KEEL_CHECK(flow.state == FlowState::kProbe || !flow.probing);
   KEEL_CHECK(flow.state == FlowState::kSnapshot || !snapshot.offer.has_value());

@@ -79,9 +79,6 @@ void ClusterChecker::CheckPeers(Node& node, const Raft& core) {
              "it believes that " + HexNumber(peer.id.value()) + " holds " + EntryAt(peer.match) +
                  ", but that member has acknowledged only " + EntryAt(shadow.match));
     }
-    if (peer.flow.next <= peer.match) {
-      Report("match-before-next", node.id, "it sends entries that are already acknowledged");
-    }
     const size_t one_more =
         std::max(options.message_bytes_max, options.entry_bytes_max + kEntryOverheadBytes);
     if (peer.flow.inflight.messages() > options.inflight_messages_max ||

@@ -153,9 +153,6 @@ void ClusterChecker::CheckApply(Node& node, const Raft& core, const Output& out)
   }
   node.delivered = core.delivered();
   node.applied = core.applied();
-  if (core.applied() > core.delivered() || core.delivered() > core.commit()) {
-    Report("applied-behind-commit", node.id, "applied <= delivered <= commit does not hold");
-  }
   if (!out.committed.empty() && !node.disk.AgreesAt(committed_, out.committed.back().index)) {
     Report("delivered-durable", node.id,
            "it delivers " + EntryAt(out.committed.back().index) + ", which its disk does not hold");

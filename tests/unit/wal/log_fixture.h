@@ -40,6 +40,7 @@ class LogFixture : public ::testing::Test {
     auto log = Log::Begin(files_.get(), options_, {std::move(recovered), ++salt_});
     ASSERT_TRUE(log.ok()) << log.status();
     log_ = std::move(log).value();
+    log_->CheckInvariants();
   }
   // Simulates a power failure that loses data as `mode` says, and opens the log again.
   void CrashAndOpen(simfs::LossMode mode = simfs::LossMode::kEverything) {

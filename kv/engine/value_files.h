@@ -100,6 +100,8 @@ class ValueFiles {
   // Returns a number that is higher than those of all files.
   [[nodiscard]] uint64_t EndNumber() const;
 
+  void CheckInvariants() const;
+
  private:
   friend class ValueCollector;
   friend class ValueReader;

@@ -10,7 +10,6 @@ namespace keel::kv {
 
 namespace {
 
-constexpr size_t kDeadRangeOverheadBytes = 128;
 // Beyond this size, the shortest of a few ranges is forgotten. Looking at a few saves a second
 // index of the ranges by their length.
 constexpr size_t kDeadRangesBytesMax = size_t{16} << 20;
@@ -38,7 +37,7 @@ DeadRanges::Map::const_iterator DeadRanges::FindFrom(std::string_view key) const
 }
 
 void DeadRanges::Insert(Range range) {
-  size_bytes_ += kDeadRangeOverheadBytes + range.keys.after.size() + range.keys.before.size();
+  size_bytes_ += kRangeOverheadBytes + range.keys.after.size() + range.keys.before.size();
   ranges_.emplace(
       std::move(range.keys.after),
       Entry{std::move(range.keys.before), range.since,
@@ -46,7 +45,7 @@ void DeadRanges::Insert(Range range) {
 }
 
 DeadRanges::Range DeadRanges::Extract(Map::const_iterator at) {
-  size_bytes_ -= kDeadRangeOverheadBytes + at->first.size() + at->second.before.size();
+  size_bytes_ -= kRangeOverheadBytes + at->first.size() + at->second.before.size();
   auto node = ranges_.extract(at);
   Entry& entry = node.mapped();
   return {{std::move(node.key()), std::move(entry.before)}, entry.since, entry.records};

@@ -76,6 +76,8 @@ class DeadRanges {
   void Encode(std::string* out) const;
   [[nodiscard]] bool Decode(ByteReader* reader);
 
+  void CheckInvariants() const;
+
   // Finds the jumps of one reader. It borrows the ranges and `keys`.
   class Reader {
    public:
@@ -109,6 +111,8 @@ class DeadRanges {
   };
 
  private:
+  static constexpr size_t kRangeOverheadBytes = 128;
+
   struct Entry {
     std::string before;
     Revision since;

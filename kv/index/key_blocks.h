@@ -58,6 +58,8 @@ class KeyBlocks {
   void Encode(std::string* out) const;
   [[nodiscard]] bool Decode(ByteReader* reader);
 
+  void CheckInvariants() const;
+
  private:
   struct Block {
     uint64_t live_keys = 0;

@@ -75,6 +75,8 @@ class LeaseClock {
   // Returns -1 for a lease that does not exist, as TimeToLive does.
   [[nodiscard]] int64_t RemainingS(LeaseId id, uint64_t now_ms) const;
 
+  void CheckInvariants() const;
+
  private:
   struct Running {
     Running(const Lease& lease, uint64_t now_ms);

@@ -34,6 +34,8 @@ class LeaseTable {
 
   Status Load(EngineIterator* iterator);
 
+  void CheckInvariants() const;
+
  private:
   void Count(const Lease& lease, int change);
 

@@ -88,6 +88,8 @@ class SessionTable {
 
   Status Load(Engine* engine);
 
+  void CheckInvariants() const;
+
  private:
   using ByUse = std::set<std::pair<uint64_t, SessionId>>;  // the least recently used one is first
   struct User {

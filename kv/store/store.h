@@ -131,6 +131,10 @@ class Store {
   // kChainEvery are available; others are NOT_FOUND. Any thread may call it.
   [[nodiscard]] Result<uint64_t> ChainHashAt(Index index) const;
 
+  // Aborts if the parts in memory contradict each other. It reads nothing from the engine. Tests
+  // call it after Open and after an Apply that has succeeded.
+  void CheckInvariants() const;
+
  private:
   Store(StoreOptions options, const StoreState& state);
   [[nodiscard]] Status Load();

@@ -31,6 +31,7 @@ struct Tables {
     const auto found = by_prefix.find(name + '/');
     return found == by_prefix.end() ? nullptr : &found->second;
   }
+  void CheckInvariants() const;
 
   std::map<std::string, Table, std::less<>> by_prefix;  // no prefix begins with another one
   std::set<std::string> building;                       // the tables with such an index

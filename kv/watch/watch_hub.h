@@ -153,6 +153,9 @@ class WatchHub {
   // Returns the number of watchers that have revisions to read.
   [[nodiscard]] size_t behind_count() const;
 
+  // Aborts if the fields contradict each other. Only tests call it.
+  void CheckInvariants() const;
+
  private:
   struct Watcher {
     Revision next;  // the first revision that the watcher has not read

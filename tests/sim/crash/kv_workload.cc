@@ -75,7 +75,9 @@ Status KvWorkload::ApplyBatch(kv::Store* store, const Batch& batch, kv::LogSegme
   }
   if (log != nullptr) log->Append(entries);
   std::vector<kv::Outcome> outcomes;
-  return store->Apply(entries, &outcomes);
+  KEEL_RETURN_IF_ERROR(store->Apply(entries, &outcomes));
+  store->CheckInvariants();
+  return {};
 }
 
 void KvWorkload::Record() {
@@ -165,6 +167,7 @@ std::string KvWorkload::Check(const simfs::Image& image, uint64_t /*seed*/) {
   if (!engine.ok()) return engine.status().ToString();
   auto store = kv::Store::Open({.engine = engine->get()});
   if (!store.ok()) return store.status().ToString();
+  (*store)->CheckInvariants();
   const Index applied = (*store)->state().applied;
   if (applied < durable_) return "a durable entry is missing";
   size_t done = 0;

@@ -37,7 +37,10 @@ std::string At(const char* what, uint64_t number) {
 }  // namespace
 
 ModelWorld::ModelWorld(const Options& options)
-    : random_(options.seed), crashes_(options.seed), world_(options.engine) {
+    : checks_invariants_(options.checks_invariants),
+      random_(options.seed),
+      crashes_(options.seed),
+      world_(options.engine) {
   const std::string opened = OpenStore();
   KEEL_CHECK(opened.empty()) << opened;
 }
@@ -97,6 +100,9 @@ std::string ModelWorld::Run(uint64_t operations) {
     for (const auto& [one_in, step] : steps) {
       if (!random_.prng().OneIn(one_in)) continue;
       if (std::string failure = (this->*step)(); !failure.empty()) return failure;
+      if (!checks_invariants_) continue;
+      store_->CheckInvariants();
+      hub_->CheckInvariants();
     }
   }
   return CheckState();

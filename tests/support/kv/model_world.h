@@ -24,6 +24,8 @@ class ModelWorld {
   struct Options {
     EngineKind engine = EngineKind::kMemory;
     uint64_t seed = 1;
+    // A broken invariant aborts, which a hunt for several mutants in one process cannot survive.
+    bool checks_invariants = false;
   };
   explicit ModelWorld(const Options& options);
   ~ModelWorld();
@@ -62,6 +64,7 @@ class ModelWorld {
   [[nodiscard]] LogEntry EntryOf(const Logged& logged) const;
   [[nodiscard]] RandomCommands::Hints hints() const;
 
+  const bool checks_invariants_;
   RandomCommands random_;
   Prng crashes_;  // for crashes, and all else that differs between the engines
   EngineWorld world_;

@@ -19,6 +19,8 @@ namespace keel::kv {
 class StoreWorld {
  public:
   explicit StoreWorld(const SessionLimits& sessions = {}) : limits_(sessions) { Restart(); }
+  // Some tests have thousands of sessions or leases, so only their last state is checked.
+  ~StoreWorld() { store_->CheckInvariants(); }
 
   Outcome Apply(Operation operation, Origin origin = {}) {
     return ApplyBytes(

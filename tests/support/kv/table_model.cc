@@ -76,6 +76,7 @@ class TableModelRun {
   Outcome Send(Operation operation) {
     std::string payload = EncodeCommand({.operation = std::move(operation)});
     Outcome outcome = world_.ApplyBytes(payload);
+    world_.store().CheckInvariants();
     log_.emplace_back(std::move(payload), world_.now_ms, outcome);
     return outcome;
   }

@@ -24,7 +24,7 @@ TEST_P(ModelTest, StoreAgreesWithTheModel) {
   constexpr uint64_t kOperationsOfOneWorld = 6'000;
   uint64_t seed = seed_wanted;
   for (uint64_t done = 0; done < operations_wanted; done += kOperationsOfOneWorld, ++seed) {
-    ModelWorld world({.engine = GetParam(), .seed = seed});
+    ModelWorld world({.engine = GetParam(), .seed = seed, .checks_invariants = true});
     const std::string failure = world.Run(kOperationsOfOneWorld);
     ASSERT_EQ(failure, "") << "replay with: kv_model_test --operations 1 --seed " << seed;
   }

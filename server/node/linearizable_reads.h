@@ -76,6 +76,9 @@ class LinearizableReads {
   // Number of reads that ended without an index.
   [[nodiscard]] uint64_t failed_count() const { return failed_count_; }
 
+  // OnApplied() must have had a view with the entries up to `applied`.
+  void CheckInvariants(Index applied) const;
+
  private:
   struct PendingRead {
     ReadDone done;

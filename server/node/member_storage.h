@@ -102,6 +102,9 @@ class MemberStorage {
   [[nodiscard]] ValueRepair& value_repair() { return value_repair_; }
   [[nodiscard]] Purge& purge() { return purge_; }
 
+  // Any role may call it; see Node::CheckInvariants.
+  void CheckInvariants() const;
+
  private:
   [[nodiscard]] std::function<void(const Status&)> StoreFailureHandler();
   [[nodiscard]] SnapshotSender::Options SenderOptions();

@@ -182,6 +182,11 @@ class Node final : public TransportSink {
   // How long the batches took. Any thread may read it.
   [[nodiscard]] const Histogram& apply_times() const { return storage_.apply_times().histogram(); }
 
+  // ---- any role: for tests ----
+  // Checks the parts that belong to the calling role, and aborts if their fields contradict each
+  // other. Call it between two tasks.
+  void CheckInvariants() const;
+
  private:
   Node(Environment environment, RecoveredMember member);
   [[nodiscard]] MemberStorage::Links StorageLinks();

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/durability.h"
 #include "raft/io.h"
 #include "server/node/apply/voided_entries.h"
 #include "server/node/cluster_clock.h"
@@ -42,6 +43,8 @@ class Outbox {
   void OnPersisted(raft::PersistId write);
   // Drops the messages that wait.
   void Clear() { waiting_.clear(); }
+
+  void CheckInvariants(const raft::Durability& writes) const;
 
  private:
   struct Waiting {

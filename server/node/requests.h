@@ -74,6 +74,8 @@ class Requests {
   [[nodiscard]] LeaseRouter& leases() { return leases_; }
   [[nodiscard]] KeyExpiry& expiry() { return expiry_; }
 
+  void CheckInvariants() const;
+
  private:
   [[nodiscard]] ProposalRouter::Options ProposalOptions();
   [[nodiscard]] LeaseRouter::Options LeaseOptions();

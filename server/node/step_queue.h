@@ -45,6 +45,8 @@ class StepQueue {
   // Drops all inputs. No step runs any more.
   void Shutdown();
 
+  void CheckInvariants() const;
+
  private:
   const Options options_;
   std::vector<raft::Input> waiting_;

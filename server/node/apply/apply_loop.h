@@ -62,6 +62,9 @@ class ApplyLoop {
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   [[nodiscard]] const StateMachine& machine() const { return *machine_; }
 
+  // Unlike the other methods, this one belongs to the apply role.
+  void CheckInvariants() const;
+
  private:
   void ReportProgress();
   void Schedule();

@@ -113,6 +113,8 @@ class StateMachine {
   // The newest membership entry; empty before the first one.
   [[nodiscard]] const std::string& membership() const { return store().membership(); }
 
+  void CheckInvariants() const;
+
  private:
   // For the apply role, which needs no lock for this because no other thread replaces the store.
   [[nodiscard]] kv::Store& own_store() const KEEL_NO_LOCK_ANALYSIS { return *store_; }

@@ -77,6 +77,8 @@ class LeaseManager {
   void Renew(kv::LeaseId id, LeaseQueryDone done);
   void GetRemaining(kv::LeaseId id, LeaseQueryDone done);
 
+  void CheckInvariants() const;
+
  private:
   // Calls `then` with true once the clock can answer for this lease, or with false.
   void AwaitLease(kv::LeaseId id, OnceCallback<bool> then);

@@ -38,6 +38,7 @@ class LeaseRouter {
 
   // The node reports all other events directly to these two.
   [[nodiscard]] LeaseManager& manager() { return manager_; }
+  [[nodiscard]] const LeaseManager& manager() const { return manager_; }
   [[nodiscard]] LeaseRequestTracker& requests() { return requests_; }
 
  private:

@@ -8,13 +8,6 @@
 
 namespace keel::node {
 
-namespace {
-
-// Approximate size of a table entry and its callback, in addition to the command.
-constexpr size_t kOverheadBytes = 256;
-
-}  // namespace
-
 PendingProposals::Entry* PendingProposals::Find(uint64_t sequence) {
   if (sequence < first_sequence_ || sequence >= next_sequence()) return nullptr;
   Entry& entry = ring_[sequence - first_sequence_];

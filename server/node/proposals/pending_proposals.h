@@ -93,7 +93,12 @@ class PendingProposals {
   // Number of proposals that were Dropped or Unknown.
   [[nodiscard]] uint64_t failed_count() const { return failed_count_; }
 
+  void CheckInvariants() const;
+
  private:
+  // Approximate size of a table entry and its callback, in addition to the command.
+  static constexpr size_t kOverheadBytes = 256;
+
   enum class Stage : uint8_t { kHeld, kProposed, kInLog };
   struct Entry {
     Proposal proposal;

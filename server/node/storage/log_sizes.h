@@ -8,6 +8,7 @@
 #include <deque>
 #include <span>
 
+#include "raft/log.h"
 #include "raft/types.h"
 
 namespace keel::node {
@@ -38,6 +39,8 @@ class LogSizes {
   }
   // Returns the lowest index that is followed by at most `size_bytes` of entries.
   [[nodiscard]] Index LowestKeeping(uint64_t size_bytes) const;
+
+  void CheckInvariants(const raft::Log& log) const;
 
  private:
   struct Mark {

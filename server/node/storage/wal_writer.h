@@ -76,6 +76,9 @@ class WalWriter {
   // The size of the log on disk after the last compaction.
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
 
+  // Unlike the other methods, this one belongs to the WAL role.
+  void CheckInvariants() const;
+
  private:
   static constexpr size_t kReadEntriesMax = 4096;
 

@@ -27,6 +27,7 @@ void CheckerFeed::AddHooks(node_test::SimMember* member, node::Node::Environment
 }
 
 void CheckerFeed::OnOpened(node_test::SimMember* member) {
+  member->CheckBetweenTasks();
   const raft::Raft& core = member->node().core();
   const bool is_new = !books_.contains(core.id());
   Book& book = books_[core.id()];

@@ -241,6 +241,17 @@ void SimMember::SetPaused(bool paused) {
   }
 }
 
+void SimMember::CheckBetweenTasks() {
+  node_role_->SetCheck([this] { node_->CheckInvariants(); });
+  wal_role_->SetCheck([this] { node_->CheckInvariants(); });
+  // The store's checks walk all watchers, sessions and blocks of keys, which takes much longer than
+  // a batch. A wrong sum or index stays wrong, so it is still found a few batches later.
+  constexpr uint64_t kApplyTasksPerCheck = 32;
+  apply_role_->SetCheck([this, tasks = uint64_t{0}]() mutable {
+    if (tasks++ % kApplyTasksPerCheck == 0) node_->CheckInvariants();
+  });
+}
+
 void SimMember::AfterDisk(Task task) { wal_role_->Post(std::move(task)); }
 
 Status SimMember::LoseState() {

@@ -106,6 +106,9 @@ class SimMember {
   Status LoseState();
   void SetApplyStalled(bool stalled) { apply_role_->SetStalled(stalled); }
   void SetPoolStalled(bool stalled) { pool_role_->SetStalled(stalled); }
+  // Calls Node::CheckInvariants between the tasks of this process. Tests with long queues cannot
+  // afford that. Requires IsUp().
+  void CheckBetweenTasks();
 
  private:
   [[nodiscard]] Status OpenNode();

@@ -10,6 +10,7 @@ SimExecutor::SimExecutor(World* world, Pace pace) : world_(world), pace_(pace) {
 }
 
 SimExecutor::~SimExecutor() {
+  if (IsCurrent()) world_->current_ = nullptr;  // its own task has ended the process
   std::erase(world_->executors_, this);
   std::erase_if(world_->timers_,
                 [this](const auto& timer) { return timer.second.executor == this; });
@@ -66,6 +67,7 @@ bool World::RunReady() {
   chosen->queue_.pop_front();
   current_ = chosen;
   std::move(task)();
+  if (current_ != nullptr && current_->check_) current_->check_();
   current_ = nullptr;
   return true;
 }

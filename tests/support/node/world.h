@@ -40,6 +40,8 @@ class SimExecutor final : public Executor {
   void SetStalled(bool stalled) { stalled_ = stalled; }
   // Applies to all later tasks.
   void SetPace(Pace pace) { pace_ = pace; }
+  // `check` runs on this executor after each task, and takes no simulated time.
+  void SetCheck(std::function<void()> check) { check_ = std::move(check); }
 
  private:
   friend class World;
@@ -54,6 +56,7 @@ class SimExecutor final : public Executor {
   World* const world_;
   Pace pace_;
   std::deque<Waiting> queue_;
+  std::function<void()> check_;
   uint64_t busy_until_us_ = 0;
   bool stalled_ = false;
 };

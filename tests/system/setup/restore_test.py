@@ -262,7 +262,9 @@ def test_an_old_backup_does_not_take_back_the_archive_or_its_encryption(site, ha
         wait_until_archived(a, site.folder / "plain", revision_of_put(a, "k", "a mistake"))
     archive = site.start_archive(a)
     a.kill()
-    assert f"archives to {archive}" in a.restore(site.folder / backup, "--replace", f"--to={revision}")
+    # With only the keys of a host, a restore refuses an archive that is not encrypted.
+    key = [f"--recovery-key={site.recovery_key(a)}"] if backup == "plain" else []
+    assert f"archives to {archive}" in a.restore(site.folder / backup, "--replace", f"--to={revision}", *key)
     site.wait_until_archived(a, revision_of_put(a, "k", "later"))
     keelctl("restore", archive, "--drill", "--dry-run", fails="encrypted")
 

@@ -29,28 +29,17 @@ bool EntryExists(const std::string& path) {
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
-// Operators delete the old member later. So their own files, such as backups, must not move with
-// it.
-bool StaysInPlace(std::string_view name) {
-  constexpr std::string_view kEntriesOfMember[] = {kVersionFile,
-                                                   "member",
-                                                   "vote",
-                                                   "stopped",
-                                                   "forced",
-                                                   "applying",
-                                                   "wal",
-                                                   "kv",
-                                                   "keys",
-                                                   "tls",
-                                                   "endpoints",
-                                                   "rehearsal",
-                                                   "disk_was_low",
-                                                   "start_reserve",
-                                                   "keel-takeover",
-                                                   "backup-keys",
-                                                   node::kRestoringName};
+bool StaysInPlace(const std::string& name) {
+  return name == "next" || name == "LOCK" || name == "lost+found" || name == node::kOldEtcdName ||
+         name == node::kEtcdGuardName || name.starts_with(node::kSetAsidePrefix);
+}
+
+bool BelongsToMember(std::string_view name) {
+  constexpr std::string_view kNames =
+      "VERSION member vote stopped forced applying wal kv keys backup-keys tls endpoints rehearsal "
+      "disk_was_low start_reserve restoring keel-takeover";
   if (name.ends_with(".new")) name.remove_suffix(4);
-  return std::ranges::count(kEntriesOfMember, name) == 0;
+  return std::ranges::count(Split(kNames, ' '), name) > 0;
 }
 
 // The user of keeld can write the plan, so it must not lead root out of the directory.
@@ -98,6 +87,23 @@ bool HoldsMember(const std::string& directory) {
          std::filesystem::is_regular_file(directory + "/member", ignored);
 }
 
+Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, PosixFileSystem().List(directory));
+  std::vector<std::string> paths;
+  for (const std::string& name : names) {
+    if (StaysInPlace(name)) continue;
+    paths.push_back(directory + "/" + name);
+    // An empty file, such as .gitkeep, has nothing to lose.
+    std::error_code ignored;
+    if (BelongsToMember(name) || std::filesystem::file_size(paths.back(), ignored) == 0) continue;
+    return FailedPrecondition(
+        paths.back() +
+        " is not a file of the member, and may be a backup or another server's data: move it out "
+        "of the data directory, and repeat the command");
+  }
+  return paths;
+}
+
 std::string NameOfNow(const Clock& clock) {
   std::string time = FormatTimestamp(clock.WallMs());
   std::erase_if(time, [](char letter) { return letter == ':' || letter == '-'; });
@@ -119,11 +125,10 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
     (void)::rmdir(AsideFolder(exchange->directory_, plan).c_str());
   std::filesystem::remove_all(exchange->next(), error);
   if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
-  KEEL_ASSIGN_OR_RETURN(const auto names, exchange->files_.List(directory));
-  for (const std::string& name : names) {
-    if (StaysInPlace(name) || !IsMountPoint(directory + "/" + name)) continue;
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> paths, ListFilesOfMember(directory));
+  if (const auto mount = std::ranges::find_if(paths, IsMountPoint); mount != paths.end()) {
     return FailedPrecondition(
-        directory + "/" + name +
+        *mount +
         " is a mount point, so it cannot be set aside: save the member with `keelctl snapshot save "
         "FILE --data-dir`, empty the directory, and restore that file");
   }
@@ -149,9 +154,7 @@ Result<std::string> DataExchange::Commit(const Clock& clock) {
   std::vector<std::string> plan = {NameOfNow(clock)};
   while (EntryExists(AsideFolder(directory_, plan))) plan[0] += "+";
   KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, files_.List(directory_));
-  std::erase_if(names, [this](const std::string& name) {
-    return StaysInPlace(name) && (name == "LOCK" || !EntryExists(next() + "/" + name));
-  });
+  std::erase_if(names, StaysInPlace);
   std::partition(names.begin(), names.end(),
                  [](const std::string& name) { return name == kVersionFile; });
   plan.insert(plan.end(), names.begin(), names.end());
@@ -170,7 +173,7 @@ Result<std::string> DataExchange::Commit(const Clock& clock) {
 
 Status DataExchange::MakeMoves() {
   const std::vector<std::string> plan = ReadExchangePlan(PlanPath());
-  if (plan.empty()) return FailedPrecondition(directory_ + " has no member to set aside");
+  if (plan.empty()) return FailedPrecondition(directory_ + " has a file with an unusual name");
   const std::string aside = AsideFolder(directory_, plan);
   const auto move = [this](const std::string& name, const std::string& from,
                            const std::string& to) {

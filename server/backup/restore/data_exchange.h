@@ -1,14 +1,15 @@
 // Replaces the member in a data directory, and keeps its files.
 //
 // The new member is built in DIRECTORY/next. The directory may be a mount point, so the old
-// member's entries are moved one by one, to DIRECTORY/before-TIME. Other files stay where they are.
-// The move of the old VERSION commits the exchange. keeld refuses to start from then until the new
-// VERSION is in place, and after a crash Finish() makes the remaining moves. The calls block; one
-// thread at a time may make them.
+// member's entries are moved one by one, to DIRECTORY/before-TIME. The move of the old VERSION
+// commits the exchange. keeld refuses to start from then until the new VERSION is in place, and
+// after a crash Finish() makes the remaining moves. The calls block; one thread at a time may make
+// them.
 #pragma once
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/fs/posix_file_system.h"
@@ -18,6 +19,10 @@ namespace keel::restore {
 
 // Returns whether the directory has the files of a member, even if some are lost.
 [[nodiscard]] bool HoldsMember(const std::string& directory);
+
+// Returns the paths that an exchange would set aside. The operator deletes those later, so this
+// fails if the directory also has files of the operator's own.
+[[nodiscard]] Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory);
 
 // Returns the present time for the name of a folder.
 [[nodiscard]] std::string NameOfNow(const Clock& clock);

@@ -52,12 +52,16 @@ Status StagingDirectory::Begin() {
   if (!made.ok() && made.code() != Code::kAlreadyExists) return made;
   has_made_directory_ = made.ok();
   KEEL_ASSIGN_OR_RETURN(auto names, files_->List(directory_));
-  std::erase(names, "lost+found");  // even an empty file system has it
+  // Even an empty file system has the first, and a join that has failed leaves the others.
+  std::erase_if(names, [](const std::string& name) {
+    return name == "lost+found" || name == "LOCK" || name.starts_with(node::kSetAsidePrefix);
+  });
   const auto has = [&names](std::string_view name) { return std::ranges::count(names, name) > 0; };
   if (has(node::kRestoringName) && !has(kVersionName)) {
-    return FailedPrecondition(directory_ +
-                              " holds an unfinished restore: another restore runs, or one was "
-                              "killed; if none runs, remove what is in the directory");
+    return FailedPrecondition(
+        directory_ +
+        " holds an unfinished restore: another restore runs, or one was "
+        "killed; if none runs, remove what is in the directory, except any folder before-TIME");
   }
   if (!names.empty()) {
     return FailedPrecondition(directory_ +

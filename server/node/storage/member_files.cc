@@ -245,7 +245,7 @@ Status MemberFiles::CheckUnfinished() {
     return FailedPrecondition(
         options_.directory +
         " holds an unfinished restore: wait until it is finished, or, if none "
-        "runs, remove what is in the directory and restore again");
+        "runs, remove what is in the directory, except any folder before-TIME, and restore again");
   }
   if (files_->Exists(PathOf("next/exchange")).value_or(false)) {
     return FailedPrecondition(options_.directory +

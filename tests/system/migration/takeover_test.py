@@ -294,9 +294,11 @@ def test_after_the_way_back_keel_does_not_return_to_its_old_data(etcd):
     assert purged.returncode != 0 and f"{first}/kv and {first}/wal" in purged.stdout, purged
     # A restore of the outdated member must not take the live one away.
     member.stop()
-    run(KEELCTL, "restore", "--replace", f"--data-dir={first}", "--name=n1", f"--initial-cluster={etcd.initial}", "--initial-cluster-token=test")
-    assert f"etcd has had a data directory in {first}/restored" in refusal(member, data_dir=first)
-    assert snapshot.exists() and starts(member) and member.has("on etcd", "2")
+    snapshot.unlink()
+    refused = etcd.run_client(KEELCTL, "restore", "--replace", f"--data-dir={first}", "--name=n1", f"--initial-cluster={etcd.initial}",
+                              endpoints=[member])
+    assert f"{first}/restored is not a file of the member" in refused.stderr, refused
+    assert starts(member) and member.has("on etcd", "2")
 
 
 def test_a_volume_that_was_taken_over_can_be_restored_in_place(etcd):

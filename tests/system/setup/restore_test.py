@@ -34,6 +34,9 @@ def test_the_operator_must_say_what_the_restore_is(site):
         site["b"].restore(site.folder / "saved", *words, fails="choose --replace")
     site["b"].restore("--drill", fails="a drill needs a backup")
     site["b"].restore("--replace", fails="there is nothing to restore")
+    keelctl("restore", "--replace", f"--dir={site.folder}/typo", fails=f"there is no member in {site.folder}/typo yet")
+    drill = keelctl("restore", site.folder / "saved", "--drill", "--dry-run", with_notes=True, KEELCTL_CONFIG=str(a.folder / "keelctl.conf"))
+    assert "does not prove that you have the recovery key" in drill
     a.restore(site.folder / "saved", "--drill", fails="which a drill never touches")
     a.restore("--replace", fails="takes writes")
     assert "would be refused" in a.restore("--dry-run")
@@ -51,12 +54,13 @@ def test_the_host_with_the_newest_writes_is_named_and_the_other_one_joins_it(sit
     for host in (ahead, behind):
         host.start()
         wait_for("it runs", lambda host=host: host.log().count("event=started") == 2, 120)
-    behind.restore("--replace", fails="the member b has the newest writes")
+    behind.restore("--replace", fails="the member b has the newest writes: run this command on its host, with --dir")
     wait_for("the refused member runs again", lambda: behind.log().count("event=started") == 3, 120)
     assert json.loads(behind.restore("--dry-run", "-w=json"))["best"] == "b"
     old_key = (ahead.folder / "ca/member.key").read_text()
 
-    said = keelctl("restore", "--replace", f"--dir={ahead.folder}")
+    said = keelctl("restore", "--replace", f"--dir={ahead.folder}", with_notes=True)
+    assert f"the old private keys are in {next(ahead.folder.glob('before-*'))};" in said
     assert "from the disk of this host" in said and "every write that the old cluster acknowledged" in said
     assert value_of(ahead, "k") == "newest" and revision_of_put(ahead, "k", "later") > old_revision + 10**9
     assert set_aside(ahead) == ["before", "data/before"] and next(ahead.folder.glob("before-*/ca/member.key")).read_text() == old_key
@@ -70,6 +74,33 @@ def test_a_join_keeps_the_data_of_a_cluster_that_was_not_replaced(site):
     (a,), (b,) = site.start("a"), site.start("b")
     b.join(a.invite(), fails="has not replaced")
     assert b.is_running() and not set_aside(b)
+
+
+def test_the_operators_own_files_are_neither_set_aside_nor_deleted(site):
+    a, = site.start("a")
+    data, snapshot = a.folder / "data", site.folder / "backups/nightly.keel"
+    snapshot.parent.mkdir()
+    revision = revision_of_put(a, "k", "v")
+    a.ctl("snapshot", "save", snapshot)
+    a.kill()
+    (data / ".gitkeep").touch()
+    shutil.copy(snapshot, data)
+    a.restore("--replace", fails="nightly.keel is not a file of the member")
+    (data / snapshot.name).unlink()
+    a.restore("--replace")
+    a.kill()
+
+    # This is what a killed restore leaves on a host whose join has failed.
+    for path in data.iterdir():
+        if path.name != "LOCK" and not path.name.startswith("before-"):
+            subprocess.run(["rm", "-r", path], check=True)
+    (data / "restoring").mkdir()
+    (data / "backups").symlink_to(snapshot.parent)
+    words = snapshot, "--replace", "--force", f"--to={revision}", f"--recovery-key={site.recovery_key(a)}"
+    a.restore(*words, fails="backups is not a file of the member")
+    (data / "backups").unlink()
+    a.restore(*words)
+    assert value_of(a, "k") == "v" and "data/before" in set_aside(a)
 
 
 def test_a_surviving_disk_is_shared_and_stays_usable(site):
@@ -89,12 +120,7 @@ def test_a_surviving_disk_is_shared_and_stays_usable(site):
     for host in (a, b, c):
         host.kill()
     before = {path.relative_to(a.folder / "data"): path.read_bytes() for path in (a.folder / "data").rglob("*") if path.is_file()}
-    own_files = [a.folder / "data/nightly.keel", a.folder / "data/backups/file"]
-    for path in own_files:
-        path.parent.mkdir(exist_ok=True)
-        path.write_text("the operator's own")
     assert "were raised" not in a.restore("--replace", "--skip-ids=0")
-    assert all(path.exists() for path in own_files)
     assert value_of(a, "in the store") == value_of(a, "in the log") == large.strip()
     aside, = a.folder.glob("data/before-*")
     a.ctl("put", "after", large)

@@ -317,10 +317,8 @@ Status Host::WriteProfile(std::vector<std::string> endpoints, const std::string&
 Result<restore::RestoreOptions> Host::BeginCluster(Cluster* cluster) const {
   // The lock on the host shows that the command which has left this behind was killed.
   if (PosixFileSystem files; !HasData() && PathExists(data_dir_ + "/restoring")) {
-    for (const std::string& name : files.List(data_dir_).value_or(std::vector<std::string>())) {
-      if (!name.starts_with(node::kSetAsidePrefix))
-        restore::RemoveTree(&files, data_dir_ + "/" + name);
-    }
+    KEEL_ASSIGN_OR_RETURN(const auto paths, restore::ListFilesOfMember(data_dir_));
+    for (const std::string& path : paths) restore::RemoveTree(&files, path);
   }
   KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
   KEEL_ASSIGN_OR_RETURN(cluster->keys.member, MakeMemberKey());
@@ -365,11 +363,12 @@ Status Host::Commit() {
   const std::string old_key = ReadFile(keys().PathOf("member.key")).value_or("");
   if (is_set_up() && !old_key.empty() &&
       old_key != ReadFile(staged.PathOf("member.key")).value_or("")) {
-    const std::string aside =
-        ShellQuote(PathOf(node::kSetAsidePrefix + restore::NameOfNow(net::SystemClock())));
+    const std::string old = PathOf(node::kSetAsidePrefix + restore::NameOfNow(net::SystemClock()));
+    const std::string aside = ShellQuote(old);
     KEEL_RETURN_IF_ERROR(RunQuietly("cd " + ShellQuote(directory_) + " && install -d -m 0700 " +
                                     aside + " && cp -a --backup=numbered ca keeld.flags " + aside +
                                     " && sync -f " + aside));
+    context_.terminal().Note("the old private keys are in " + old + "; delete it once all is well");
   }
   KEEL_RETURN_IF_ERROR(keys().CopyFrom(staged));
   KEEL_ASSIGN_OR_RETURN(const std::string profile, ReadFile(staged.directory + "/keelctl.conf"));

@@ -14,6 +14,14 @@ set -- --name="$POD" --data-dir="$data" --initial-cluster-token="$DOMAIN" \
 # keeld creates its log and its store only after it has become a member. A restore creates them too.
 has_data() { [ -d "$data/wal" ] || [ -e "$data/kv/ACTIVE" ]; }
 
+# The old data that a recovery has set aside stays.
+remove_data() {
+  for old in "$data"/before-*; do
+    [ ! -e "$old" ] || { mkdir -p "$data.removed" && mv "$old" "$data.removed"; } || exit 1
+  done
+  rm -rf "$data" || exit 1
+}
+
 # The number of replicas is in a file, because a change of the pod's template would restart all pods.
 read_replicas() {
   replicas=$(cat /etc/keel/scripts/replicas)
@@ -107,7 +115,7 @@ choose_state() {
     rm -rf "$data.removed" && mv "$data" "$data.removed" || exit 1
   fi
   # An interrupted first start leaves an id behind that the cluster does not know.
-  rm -rf "$data" || exit 1
+  remove_data
   add_member "$member"
 }
 
@@ -118,7 +126,8 @@ restore() {
     shift
     case "$flag" in --encryption-key-file=* | --encryption-key-command=*) set -- "$@" "$flag" ;; esac
   done
-  rm -rf "$data" "$data.restoring"
+  remove_data
+  rm -rf "$data.restoring"
   keelctl restore "$RESTORE_FILE" --drill --skip-ids=1000000 ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} "$@" \
     --name="$POD" --data-dir="$data.restoring" --initial-cluster="$POD=$peer_url" \
     --initial-cluster-token="$DOMAIN"

@@ -85,15 +85,22 @@ def _find_hooks(row_type: Any, field: str) -> _Hooks:
     )
     info = getattr(kind, "model_fields", {}).get(name)
     annotations = (info.annotation, *info.metadata) if info else ()
-    return _Hooks(serializes or validates, serializes or _has_serializer(annotations))
+    encoded = list(getattr(kind, "model_config", {}).get("json_encoders") or ())
+    return _Hooks(serializes or validates, serializes or _has_serializer(annotations, encoded))
 
 
-def _has_serializer(parts: Iterable[Any]) -> bool:
-    return any(
-        type(each).__name__ in ("PlainSerializer", "WrapSerializer")
-        or _has_serializer(typing.get_args(each))
-        for each in parts
-    )
+def _has_serializer(parts: Iterable[Any], encoded: list[Any]) -> bool:
+    """`encoded` has the types for which the model has json_encoders."""
+    waiting, aliases = list(parts), []
+    while waiting:
+        each = waiting.pop()
+        if type(each).__name__ in ("PlainSerializer", "WrapSerializer") or each in encoded:
+            return True
+        waiting += typing.get_args(each)
+        if hasattr(each, "__value__") and each not in aliases:  # An alias may refer to itself.
+            aliases.append(each)
+            waiting.append(each.__value__)
+    return False
 
 
 def _refuse_bypass(field: str) -> NoReturn:

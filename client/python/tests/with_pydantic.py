@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
 import pytest
+import typing_extensions
 from test_config_types import Database, Mode, build
 
 import keel
@@ -239,6 +240,21 @@ class CheckedAccount(Account):
     @pydantic.model_validator(mode="after")
     def check(self):
         return self
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_no_query_bypasses_the_serializer_of_an_alias_or_a_config():
+    alias = typing_extensions.TypeAliasType("alias", Annotated[int, pydantic.PlainSerializer(str)])
+
+    class Price(pydantic.BaseModel):
+        model_config = pydantic.ConfigDict(json_encoders={decimal.Decimal: float})
+        cents: alias
+        total: decimal.Decimal
+
+    prices = keel.Table("prices", Price, indexes=["cents", "total"])
+    for values in ({"cents": 1}, {"total": decimal.Decimal(1)}):
+        with pytest.raises(keel.InvalidArgumentError, match="modify on the full table"):
+            prices.where(**values)
 
 
 def test_no_call_bypasses_a_validator_or_a_serializer(client):

@@ -17,12 +17,12 @@ ENVIRONMENT = {"PATH": os.environ["PATH"], "KEELCTL_COMMAND_TIMEOUT": "60s", "KE
                "KEEL_BCRYPT_COST": "4", "KEEL_ELECTION_TIMEOUT": "3000", "KEEL_ELECTION_TIMEOUT_MIN": "3000"}
 
 
-def keelctl(*words, fails=None, program=None, **variables):
+def keelctl(*words, fails=None, program=None, with_notes=False, **variables):
     """Returns the output of a command that must succeed, or else must fail with the text `fails`."""
     done = subprocess.run([program or program_path("keelctl"), *map(str, words)], env={**ENVIRONMENT, **variables},
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     assert (done.returncode != 0) == bool(fails) and (fails or "") in done.stderr, f"{words}: {done.stdout}{done.stderr}"
-    return done.stdout
+    return done.stdout + (done.stderr if with_notes else "")
 
 
 def wait_until_archived(host, archive, revision):

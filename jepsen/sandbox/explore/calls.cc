@@ -141,6 +141,20 @@ Request ReadOperations(const Operations& operations) {
   return {all.access, Join(names, "+"), ShowList(keys), ShowList(texts)};
 }
 
+// A bare key would read as "if the key exists", which may be the opposite of the condition.
+std::string ShowCondition(const api::Compare& compare) {
+  const std::string key = ShowKey(compare.key(), compare.range_end());
+  const bool is_with_zero =
+      (compare.target() == api::Compare::VERSION && compare.version() == 0) ||
+      (compare.target() == api::Compare::CREATE && compare.create_revision() == 0) ||
+      (compare.target() == api::Compare::MOD && compare.mod_revision() == 0);
+  if (is_with_zero && compare.range_end().empty()) {
+    if (compare.result() == etcdserverpb::Compare::EQUAL) return key + " is missing";
+    if (compare.result() != etcdserverpb::Compare::LESS) return key + " exists";
+  }
+  return "a condition on " + key;
+}
+
 Request ReadTxn(const api::TxnRequest& txn) {
   Request all = ReadOperations(txn.success());
   if (txn.mode() == api::TxnRequest::PREVIEW) {
@@ -148,11 +162,14 @@ Request ReadTxn(const api::TxnRequest& txn) {
   }
   if (txn.compare().empty()) return all;
   Texts compared;
+  Texts conditions;
   for (const api::Compare& each : txn.compare()) {
     compared.push_back(ShowKey(each.key(), each.range_end()));
+    conditions.push_back(ShowCondition(each));
   }
-  const std::string condition = "if (" + ShowList(compared) + ") ";
-  all = {all.access, "if+" + all.name, condition + all.keys, condition + all.text};
+  // Runs are compared by `keys`, so it must not depend on a revision that the program has read.
+  all = {all.access, "if+" + all.name, "if (a condition on " + ShowList(compared) + ") " + all.keys,
+         "if (" + ShowList(conditions) + ") " + all.text};
   if (txn.failure().empty()) return all;
   const Request other = ReadOperations(txn.failure());
   return {other.access == Access::kRead ? all.access : Access::kWrite, all.name,

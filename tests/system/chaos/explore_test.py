@@ -179,7 +179,8 @@ def test_a_server_that_starts_slowly_gets_its_rival_before_the_driver(explore):
     """if client.txn(when=[keel.missing("lock")], then=[keel.Put("lock", "", ttl=3600)]).succeeded:
     client.put("balance", -30)"""], ids=["the key records the charge", "the key is a lock", "no run can wait for the lock"])
 def test_a_key_with_a_ttl_raises_no_alarm_at_a_restart(explore, code):
-    assert "PASSED" in explore(0, explore.python(code), "--faults=kill-after", check=CHARGED_ONCE)
+    report = explore(0, explore.python(code), "--faults=kill-after", check=CHARGED_ONCE)
+    assert "PASSED" in report and ("if (done is missing) " in report or "if (lock is missing) " in report)
 
 
 def test_a_lease_that_no_run_can_wait_for_is_named(explore):

@@ -34,9 +34,9 @@ inline constexpr Flag kDropEncryptionFlag = {
                                        std::to_string(skipped_ids) +
                                        ", to skip the numbers of lost writes.\n";
   return raised +
-         "Plain counters are not raised, and neither are tables that the lost writes have "
-         "created.\nWith --read-only, applications wait until you have raised them with `keelctl "
-         "add --note recovery`.\n";
+         "Plain counters are not raised: if you have any, raise them with `keelctl add --note "
+         "recovery` before applications write.\nIf a table was created after this point, raise its "
+         "counter yourself.\n";
 }
 
 }  // namespace keel::ctl

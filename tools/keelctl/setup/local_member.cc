@@ -4,6 +4,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
+#include <filesystem>
 
 #include "net/io/resolve.h"
 #include "net/io/url.h"
@@ -28,8 +29,13 @@ Status LocalMember::Read(const FlagValues& flags) {
     client_port = address.port;
   }
   if (host.empty()) {
+    std::error_code ignored;
+    const std::string directory =
+        flags.IsSet("dir") ? std::filesystem::weakly_canonical(flags.Text("dir"), ignored).string()
+                           : "/etc/keel";
     return InvalidArgument(
-        "give --address HOST, at which clients and other members reach this host");
+        "there is no member in " + directory +
+        " yet: give --address HOST, at which clients and other members reach this host");
   }
   if (flags.IsSet("peer-port")) port = flags.Integer("peer-port");
   if (port < 1 || port > UINT16_MAX || port == client_port)

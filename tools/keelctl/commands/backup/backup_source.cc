@@ -132,8 +132,16 @@ Result<bool> BackupSource::HasGrown() const {
 Result<std::string> BackupSource::Plan() {
   KEEL_ASSIGN_OR_RETURN(const std::string text, is_archive() ? PlanArchive() : PlanSnapshot());
   for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
-  if (!context_.flags().IsSet("recovery-key")) return text;
-  if (is_archive() ? archive_->catalogue().key.IsNone() : !summary_.is_encrypted) {
+  const bool is_plain = is_archive() ? archive_->catalogue().key.IsNone() : !summary_.is_encrypted;
+  if (!context_.flags().IsSet("recovery-key")) {
+    if (!is_plain && context_.flags().Switch("drill") && !context_.flags().IsSet("key-file")) {
+      context_.terminal().Note(
+          "warning: this drill opens the backup with the key of a member on this host, so it does "
+          "not prove that you have the recovery key");
+    }
+    return text;
+  }
+  if (is_plain) {
     context_.terminal().Note("warning: " + address_ +
                              " is not encrypted, so the recovery key cannot prove that your "
                              "cluster has written it");

@@ -226,8 +226,9 @@ class HostRestore {
     return "The new cluster replaces the old one, and " +
            (archive_.empty() ? "has no archive" : "archives to " + archive_) +
            ".\nOld members stop only once they reach it or its archive, so switch them off or "
-           "let them join.\nA standby cannot follow it: make a new one.\nLet the other hosts join "
-           "before applications write, or their writes are on one disk.\n";
+           "let them join.\nIf you have a standby, make a new one, because the old one cannot "
+           "follow this cluster.\nLet the other hosts join before applications write, or their "
+           "writes are on one disk.\n";
   }
 
   Status Stage(const OldCluster& old) {
@@ -244,7 +245,8 @@ class HostRestore {
                            Sha256Of(keys.ca.SerializeAsString()) == sealed.fingerprint();
     about_ca_ = is_old_ca ? "The cluster keeps its CA, so its clients trust it."
                           : "The CA differs from that of the backup, so give its clients " +
-                                host_->PathOf("ca.pem") + ". It cannot fence old members.";
+                                host_->PathOf("ca.pem") +
+                                (is_drill_ ? "." : ". It cannot fence old members.");
     cluster_.restore = {.is_drill = is_drill_,
                         .source_cluster_id = restorer_->chosen().cluster_id,
                         .state = Quote(restorer_->chosen().name),

@@ -47,9 +47,10 @@ Result<RestoreSource> Restorer::Decide() const {
   KEEL_ASSIGN_OR_RETURN(const RestoreSource* best,
                         ChooseSource(evidence_.sources(), evidence_.wishes()));
   if (best->kind != RestoreSource::Kind::kOtherHost) return *best;
-  return FailedPrecondition("the member " + best->name +
-                            " has the newest writes: run this command on its host. To give up the "
-                            "writes that only it has, add --force");
+  return FailedPrecondition(
+      "the member " + best->name +
+      " has the newest writes: run this command on its host, with --dir or "
+      "--data-dir if it was set up so. To give up the writes that only it has, add --force");
 }
 
 Result<std::string> Restorer::Announce(const RestoreSource& source) const {

@@ -1,6 +1,7 @@
 """Tests a cluster with Debian's Python client etcd3. tests/system/current also runs these tests with the newest release,
 and with its fork pyetcd, which has the same names."""
 
+import contextlib
 import importlib
 import os
 import threading
@@ -13,12 +14,22 @@ from tests.support.steady_cluster import SHORT_TTL_S, SteadyCluster
 
 etcd3 = importlib.import_module(os.environ.get("TEST_ETCD3_MODULE", "etcd3"))
 pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster),
-              pytest.mark.usefixtures("three_client_threads")]
+              pytest.mark.usefixtures("three_client_threads"),
+              pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")]
+OPEN_CLIENTS = contextlib.ExitStack()
+
+
+@pytest.fixture(autouse=True)
+def close_clients():
+    """The thread of a client's watches reconnects without a pause, and would take a core from all later tests.
+    Only the exception from a closed channel ends it."""
+    with OPEN_CLIENTS:
+        yield
 
 
 def connect(member):
     host, port = member.endpoint.split(":")
-    return etcd3.client(host=host, port=int(port), timeout=30)
+    return OPEN_CLIENTS.enter_context(etcd3.client(host=host, port=int(port), timeout=30))
 
 
 def once_taken(what, call):

@@ -60,11 +60,13 @@ def test_etcdctl_uses_keys_watches_and_leases(cluster):
     run(cluster, LOGIN, "get", "other", fails_with=DENIED)
 
 
-def test_the_python_client_uses_keys_watches_and_leases(cluster):
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
+def test_the_python_client_uses_keys_watches_and_leases(cluster, request):
     path = cluster.authority.path
     host, port = cluster.follower().endpoint.split(":")
     client = etcd3.client(host=host, port=port, ca_cert=path("ca.pem"), cert_cert=path("client.pem"),
                           cert_key=path("client.key"), user=USER, password=PASSWORD, timeout=TIMEOUT_S)
+    request.addfinalizer(client.close)  # This ends the thread of its watches, which would reconnect for ever.
     replies = queue.Queue()
     watch = client.add_watch_callback("app/python", replies.put)
     lease = client.lease(600)

@@ -48,10 +48,17 @@ TEST_F(Exceptions, ALoopOverAWatcherThrowsAfterACompaction) {
   const Revision first = kv_.Put("k", "1").value().header.revision;
   OrThrow(kv_.Put("k", "2"));
   OrThrow(kv_.Compact({kv_.Put("k", "3").value().header.revision}));
-  Watcher watcher(kv_, {.range = KeyRange::One("k"), .start = first});
   try {
-    for (const WatchBatch& batch : watcher) ADD_FAILURE() << batch.events.size();
-    ADD_FAILURE();
+    // A member that has not applied the compaction yet still sends the old events.
+    for (bool has_events = true; has_events;) {
+      has_events = false;
+      Watcher watcher(kv_, {.range = KeyRange::One("k"), .start = first});
+      for (const WatchBatch& batch : watcher) {
+        has_events = !batch.events.empty();
+        watcher.Cancel();
+      }
+    }
+    ADD_FAILURE() << "the loop has ended without an exception";
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kCompacted);
   }

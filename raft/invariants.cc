@@ -135,7 +135,7 @@ void Raft::CheckRoleInvariants() const {
   // Only the leader to which a read was forwarded can answer it.
   KEEL_CHECK(forwarded_reads_.empty() || (role_ == Role::kFollower && !leader_.IsNone()));
 
-  // Nothing of a leadership may reach a later one, and no read may go on waiting for it.
+  // A leader that steps down clears its peers, its transfer and its pending reads.
   if (leads) return;
   KEEL_CHECK(peers_.empty() && !transfer_.has_value() && !resign_at_finish_);
   KEEL_CHECK(held_.reads.empty() && PendingReadCount() == 0 && !reads_.HasRoundInFlight());

@@ -144,7 +144,7 @@ void WalWriter::CheckInvariants() const {
   log_->CheckInvariants();
   // The vote is saved before the entries of its term, or a start would refuse the log.
   KEEL_CHECK(log_->last().term <= vote_->record().term);
-  // Nothing waits without a task that writes it.
+  // If writes are queued, a task is scheduled to write them.
   KEEL_CHECK(scheduled_ || (queue_.empty() && group_.empty()));
 
   // One report confirms all earlier writes too, so they must stay in order. Commit looks for a

@@ -36,7 +36,7 @@ macro(keel_optimise_little)
   set(KEEL_PCH_NAME keel_pch_tools)
 endmacro()
 # Only Asio, the reader of TOML and libkeel use exceptions. Folders that need none of these call this.
-# The compiler then leaves out the clean-up for exceptions, which took a sixth of its time. A folder
+# The compiler then leaves out the clean-up for exceptions, which shortens the build. A folder
 # whose templates must throw for others, as those of the JSON library do for libkeel, must not call it:
 # the linker keeps only one copy of each.
 macro(keel_without_exceptions)

@@ -309,9 +309,10 @@ def test_a_volume_that_was_taken_over_can_be_restored_in_place(etcd):
     etcd.cleanup.callback(run, "umount", volume)
     assert starts(swap(etcd)) and member.put("saved", "1")
     run(KEELCTL, f"--endpoints={member.endpoint}", "snapshot", "save", etcd.directory / "backup")
+    assert member.put("saved", "2")
     member.stop()
-    run(KEELCTL, "restore", etcd.directory / "backup", "--replace", f"--data-dir={volume}", "--name=n1", f"--initial-cluster={etcd.initial}",
-        "--initial-cluster-token=test")
+    run(KEELCTL, "restore", etcd.directory / "backup", "--replace", "--to=2", f"--data-dir={volume}", "--name=n1",
+        f"--initial-cluster={etcd.initial}", "--initial-cluster-token=test")
     assert starts(member) and member.has("saved", "1") and "old-etcd-files" in doctor(member)
 
 

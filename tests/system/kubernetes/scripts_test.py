@@ -4,6 +4,7 @@ Only their paths and listen addresses are changed. The service for clients does 
 import base64
 import os
 import re
+import secrets
 import shutil
 import signal
 import subprocess
@@ -40,7 +41,7 @@ class Pod:
                 path.write_text(base64.b64decode(text).decode() if is_secret else self.localize(text))
 
     def localize(self, text):
-        return re.sub(r"/(etc|run|var/lib)/keel", rf"{self.root}\g<0>", text).replace("0.0.0.0", self.address)
+        return re.sub(r"/(etc|run|var/lib)/keel|^/backups", rf"{self.root}\g<0>", text).replace("0.0.0.0", self.address)
 
     def create(self, manifests):
         container, = next(one for one in manifests if one["kind"] == "StatefulSet")["spec"]["template"]["spec"]["containers"]
@@ -120,6 +121,25 @@ def test_one_volume_brings_the_cluster_back_twice_and_the_value_can_stay(pods):
         wait_for("the member starts", lambda: "event=started" in pod.log(), WAIT_S)
         assert "Restored" not in pod.log()
     wait_for_one_cluster(pods, "last")
+
+
+def test_a_restored_pod_is_encrypted_and_keeps_the_data_that_a_recovery_has_set_aside(pods, tmp_path):
+    wait_for_one_cluster(pods, "first")
+    pod, key = pods[0], tmp_path / "key"
+    (pod.root / "backups").mkdir()
+    pod.wait_output("saved", "snapshot", "save", pod.root / "backups/a.keel")
+    for each in pods:
+        each.delete()
+    shutil.rmtree(pod.volume / "data")
+    (pod.volume / "data/before-1").mkdir(parents=True)
+    (pod.volume / "data/before-1/file").write_text("old")
+    key.touch(0o600)
+    key.write_text(secrets.token_hex(32))
+    (pod.root / "etc/keel/scripts/replicas").write_text("1")
+    pod.create(render(f"tls.create=false,replicas=1,extraArgs={{--encryption-key-file={key}}},backup.claim=backups,backup.restore=a.keel"))
+    pod.wait_output("first", "get", "first")
+    assert (pod.volume / "data.removed/before-1/file").read_text() == "old"
+    assert not any(b"first" in path.read_bytes() for path in pod.volume.rglob("*") if path.is_file())
 
 
 @pytest.mark.parametrize("settings", ["extraArgs={--force-new-cluster}", "extraEnv[0].name=ETCD_FORCE_NEW_CLUSTER",

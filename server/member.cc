@@ -247,6 +247,7 @@ Status Member::StartArchive() {
                         .disk = directory_.disk(),
                         .node = node_.get(),
                         .name = config_.name,
+                        .data_dir = config_.data_dir,
                         .key_file = archive_.key_file(),
                         .recovery_key_path = RecoveryKeyPathOf(config_),
                         .restore_from_flag = config_.restore_from,

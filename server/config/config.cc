@@ -11,6 +11,7 @@
 
 #include "base/result.h"
 #include "net/io/url.h"
+#include "server/backup/s3/address.h"
 
 namespace keel::server {
 
@@ -268,6 +269,8 @@ std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {
 Status CompleteConfig(std::string_view initial_cluster, Config* config) {
   KEEL_RETURN_IF_ERROR(RefuseArchiveFlags(*config));
   if (config->data_dir.empty()) KEEL_RETURN_IF_ERROR(ChooseDataDirectory(config));
+  KEEL_RETURN_IF_ERROR(
+      backup::CheckArchiveIsOutside(config->archive, config->data_dir).WithContext("--archive"));
   const PortRules client_rules = {
       .has_certificate = !config->client_tls.certificate_file.empty() || config->client_auto_tls,
       .certificate_flags = "--cert-file and --key-file, or --auto-tls",

@@ -25,20 +25,13 @@ namespace {
 
 using PageKind = metrics::Page::Kind;
 
-// The key and the archive are meant for the day on which this host is lost, so they belong
-// elsewhere. etcd's files are out of date.
-void AddMisplaced(const Config& config, const kv::Settings& settings, metrics::Page* page) {
+// The key is meant for the day on which this host is lost, so it belongs elsewhere. etcd's files
+// are out of date.
+void AddMisplaced(const Config& config, metrics::Page* page) {
   namespace fs = std::filesystem;
   std::error_code ignored;
   page->Add({"keel_recovery_key_on_host", "1 if recovery.key is still beside --ca-dir."},
             fs::exists(RecoveryKeyPathOf(config), ignored) ? 1 : 0);
-  const std::string archive(settings.TextOr(kv::Setting::kArchive, ""));
-  const auto resolve = [&](const std::string& path) {
-    return (fs::weakly_canonical(path, ignored) / "").string();
-  };
-  page->Add(
-      {"keel_archive_in_data_dir", "1 if the archive is inside this member's data directory."},
-      archive.starts_with('/') && resolve(archive).starts_with(resolve(config.data_dir)) ? 1 : 0);
   const fs::path old_etcd = fs::absolute(config.data_dir, ignored) / node::kOldEtcdName;
   const bool is_kept = fs::exists(old_etcd, ignored);
   page->Add(
@@ -352,7 +345,7 @@ void MetricsPage::AddLimits(metrics::Page* page) const {
 void MetricsPage::AddShared(metrics::Page* page) const {
   AddArchiveMetrics(config_, *sources_.archive, *sources_.node->view(), page);
   AddOverriddenFlags(config_, sources_.node->view()->settings(), page);
-  AddMisplaced(config_, sources_.node->view()->settings(), page);
+  AddMisplaced(config_, page);
   sources_.tls->AddTo(page);
   sources_.maintenance->AddTo(page);
   sources_.start_monitor->AddTo(page);

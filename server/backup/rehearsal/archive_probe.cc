@@ -112,6 +112,7 @@ Status ArchiveProbe::CheckKeys(const Probe& probe, backup::ObjectStore* archive)
 
 // The listing comes before the write, because some servers create a missing bucket for a write.
 Result<std::unique_ptr<backup::ObjectStore>> ArchiveProbe::OpenAndCheck(const Probe& probe) {
+  KEEL_RETURN_IF_ERROR(backup::CheckArchiveIsOutside(probe.address, environment_.data_dir));
   KEEL_RETURN_IF_ERROR(CheckRestoreFinds(probe.address));
   const auto view = environment_.node->view();
   const std::string& key_path = environment_.recovery_key_path;

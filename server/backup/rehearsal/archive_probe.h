@@ -35,6 +35,7 @@ class ArchiveProbe {
     FileSystem* disk = nullptr;
     node::Node* node = nullptr;
     std::string name;  // of this member
+    std::string data_dir;
     backup::Keys key_file;
     // Only a cluster with its own CA has this path, at which no file may be left.
     std::string recovery_key_path;

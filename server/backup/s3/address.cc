@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <utility>
 
 #include "base/text.h"
@@ -63,6 +64,22 @@ bool IsUrl(std::string_view address) {
 
 Status CheckAddress(std::string_view address) {
   return IsUrl(address) ? ParseS3Address(address).status() : Status();
+}
+
+Status CheckArchiveIsOutside(const std::string& address, const std::string& data_dir) {
+  if (address.empty() || IsUrl(address)) return {};
+  const auto resolve = [](const std::string& path) {
+    std::error_code ignored;
+    return (std::filesystem::weakly_canonical(std::filesystem::absolute(path, ignored), ignored) /
+            "")
+        .string();
+  };
+  // A path that cannot be resolved is empty. Its first use reports why.
+  const std::string directory = resolve(data_dir);
+  if (directory.empty() || !resolve(address).starts_with(directory)) return {};
+  return InvalidArgument(
+      address + " is inside the data directory " + data_dir +
+      ", so the backups would be lost with the data: choose S3 or a shared directory");
 }
 
 Result<std::unique_ptr<ObjectStore>> OpenStore(const std::string& address,

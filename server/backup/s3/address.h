@@ -21,6 +21,9 @@ namespace keel::backup {
 }
 // Returns INVALID_ARGUMENT unless the address is a path or a valid address of S3.
 [[nodiscard]] Status CheckAddress(std::string_view address);
+// Refuses an archive inside the data directory: it would be lost with the data, and a restore does
+// not run while the directory has files that are not the member's.
+[[nodiscard]] Status CheckArchiveIsOutside(const std::string& address, const std::string& data_dir);
 
 // These must outlive the store.
 struct StoreEnvironment {

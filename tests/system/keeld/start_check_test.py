@@ -55,6 +55,7 @@ def test_the_check_names_each_mistake_and_changes_nothing(cluster):
     assert check(member) == check(member, "--force-new-cluster") == ""
     assert "did you mean --name" in check(member, "--nme=a")
     assert "correct --name" in check(member, "--name=other")
+    assert "is inside the data directory" in check(member, f"--archive={here}/other/../{member.data_dir.name}/backups/")
     assert "does not start empty" in check(member, f"--data-dir={here}")
     assert "Not a directory" in check(member, f"--data-dir={member.log_path}")
     mistakes = {"--initial-cluster-token": "other", "--listen-metrics-urls": "http://192.0.2.77:2381", "--audit-log-path": here / "a/b",

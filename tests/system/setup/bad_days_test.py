@@ -253,16 +253,21 @@ def test_a_removed_member_exits_for_good(site):
     assert member.wait() == 0, "systemd does not restart a member that exits with this code"
 
 
-def test_doctor_names_what_would_be_lost_with_the_host(site):
+def test_doctor_names_a_recovery_key_that_would_be_lost_with_the_host(site):
     a, = site.start("a")
-    (a.folder / "data/backups").mkdir()
-    a.ctl("settings", "set", "archive", a.folder / "data/backups", "--plain")
-    texts = ("recovery.key is still on the host of a", "inside the data directory of a")
-    assert all(text in a.doctor() for text in texts)
+    assert "recovery.key is still on the host of a" in a.doctor()
     (a.folder / "recovery.key").rename(site.folder / "recovery.key")
+    assert "recovery.key is still" not in a.doctor()
+
+
+def test_an_archive_inside_the_data_directory_of_any_member_is_refused(site):
+    a, b = site.start("ab")
+    (b.folder / "data/backups").mkdir()
+    (site.folder / "link").symlink_to(b.folder / "data/backups")
+    for address in (a.folder / "data", b.folder / "data/backups", site.folder / "link"):
+        a.ctl("settings", "set", "archive", address, "--plain", fails="is inside the data directory")
     (a.folder / "data-backups").mkdir()
-    a.ctl("settings", "set", "archive", a.folder / "data-backups")
-    assert not any(text in a.doctor() for text in texts)
+    a.ctl("settings", "set", "archive", a.folder / "data-backups", "--plain")
 
 
 def test_applications_can_be_listed_and_removed(site):

@@ -65,12 +65,6 @@ void DiagnoseBadDays(const Survey& survey, std::vector<Finding>* findings) {
                        "keys without encryption",
             .advice = "delete that directory once you have a backup of Keel"});
     }
-    if (each.metrics.ValueOr("keel_archive_in_data_dir", 0) != 0) {
-      warn({.name = "archive-in-data-dir",
-            .what = "the archive is inside the data directory of " + each.name(),
-            .meaning = "whatever destroys the data destroys its backups too",
-            .advice = "run `keelctl settings set archive` with S3 or a shared directory"});
-    }
   }
   // Such a host has joined since its last call.
   for (const SurveyedMember& each : survey.members) {

@@ -29,15 +29,18 @@ bool EntryExists(const std::string& path) {
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
+// Keel has its self-signed certificates in tls/, and etcd has left its own in fixtures/. They do
+// not depend on the cluster, and the operator's certificates may be among them.
 bool StaysInPlace(const std::string& name) {
-  return name == "next" || name == "LOCK" || name == "lost+found" || name == node::kOldEtcdName ||
-         name == node::kEtcdGuardName || name.starts_with(node::kSetAsidePrefix);
+  return name == "next" || name == "LOCK" || name == "lost+found" || name == "tls" ||
+         name == "fixtures" || name == node::kOldEtcdName || name == node::kEtcdGuardName ||
+         name.starts_with(node::kSetAsidePrefix);
 }
 
 bool BelongsToMember(std::string_view name) {
   constexpr std::string_view kNames =
-      "VERSION member vote stopped forced applying wal kv keys backup-keys tls endpoints rehearsal "
-      "disk_was_low start_reserve restoring keel-takeover";
+      "VERSION member vote stopped forced applying wal kv keys backup-keys endpoints rehearsal "
+      "disk_was_low start_reserve restoring keel-takeover exchange";
   if (name.ends_with(".new")) name.remove_suffix(4);
   return std::ranges::count(Split(kNames, ' '), name) > 0;
 }
@@ -55,11 +58,12 @@ std::string AsideFolder(const std::string& directory, const std::vector<std::str
   return directory + "/" + node::kSetAsidePrefix + plan[0];
 }
 
-// A rename does not leave its mount, even for another one of the same file system.
-bool IsMountPoint(const std::string& path) {
+// A rename does not leave its mount, even for another one of the same file system. And it moves a
+// link without the data behind it.
+bool IsLinkOrMountPoint(const std::string& path) {
   struct statx facts{};
-  return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, 0, &facts) == 0 &&
-         (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+  return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE, &facts) == 0 &&
+         (S_ISLNK(facts.stx_mode) || (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
 }
 
 // Root may restore for the user of keeld.
@@ -101,6 +105,12 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory)
         " is not a file of the member, and may be a backup or another server's data: move it out "
         "of the data directory, and repeat the command");
   }
+  if (const auto other = std::ranges::find_if(paths, IsLinkOrMountPoint); other != paths.end()) {
+    return FailedPrecondition(
+        *other +
+        " is a link or a mount point, so it cannot be set aside: save the member with `keelctl "
+        "snapshot save FILE --data-dir`, empty the directory, and restore that file");
+  }
   return paths;
 }
 
@@ -118,6 +128,9 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
   auto lock = exchange->files_.Lock(directory + "/LOCK");
   if (lock.status().code() == Code::kUnavailable)
     return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
+  // An exchange that has the lock removes that folder, which could be the operator's own.
+  if (EntryExists(exchange->next()))
+    KEEL_RETURN_IF_ERROR(ListFilesOfMember(exchange->next()).status());
   KEEL_ASSIGN_OR_RETURN(exchange->lock_, std::move(lock));
   if (exchange->IsCommitted()) KEEL_RETURN_IF_ERROR(exchange->MakeMoves());
   // A crash just before the commit has left an empty folder, which could pass for the old member.
@@ -125,13 +138,7 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
     (void)::rmdir(AsideFolder(exchange->directory_, plan).c_str());
   std::filesystem::remove_all(exchange->next(), error);
   if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
-  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> paths, ListFilesOfMember(directory));
-  if (const auto mount = std::ranges::find_if(paths, IsMountPoint); mount != paths.end()) {
-    return FailedPrecondition(
-        *mount +
-        " is a mount point, so it cannot be set aside: save the member with `keelctl snapshot save "
-        "FILE --data-dir`, empty the directory, and restore that file");
-  }
+  KEEL_RETURN_IF_ERROR(ListFilesOfMember(directory).status());
   return exchange;
 }
 

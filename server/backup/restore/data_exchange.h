@@ -21,7 +21,8 @@ namespace keel::restore {
 [[nodiscard]] bool HoldsMember(const std::string& directory);
 
 // Returns the paths that an exchange would set aside. The operator deletes those later, so this
-// fails if the directory also has files of the operator's own.
+// fails if the directory also has files of the operator's own, or entries that cannot be moved. It
+// changes nothing, so call it before the member is stopped.
 [[nodiscard]] Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory);
 
 // Returns the present time for the name of a folder.

@@ -23,11 +23,11 @@ std::string Resolved(const std::string& path) {
 }  // namespace
 
 void RemoveTree(FileSystem* files, const std::string& path) {
+  // This comes first, because a listing would follow a link.
+  if (files->Remove(path).ok()) return;
   if (const auto names = files->List(path); names.ok()) {
     for (const std::string& name : *names) RemoveTree(files, path + "/" + name);
     (void)files->RemoveDirectory(path);
-  } else {
-    (void)files->Remove(path);
   }
 }
 

@@ -66,6 +66,10 @@ def test_the_host_with_the_newest_writes_is_named_and_the_other_one_joins_it(sit
     assert set_aside(ahead) == ["before", "data/before"] and next(ahead.folder.glob("before-*/ca/member.key")).read_text() == old_key
     ahead.restore("--replace", fails="takes writes")
     behind.restore("--replace", fails="takes writes")
+    (behind.folder / "data/notes").write_text("mine")
+    behind.join(ahead.invite(), fails="notes is not a file of the member")
+    assert behind.is_running()
+    (behind.folder / "data/notes").unlink()
     behind.join(ahead.invite())
     assert value_of(behind, "k") == "later" and set_aside(behind) == ["before", "data/before"]
 
@@ -86,8 +90,22 @@ def test_the_operators_own_files_are_neither_set_aside_nor_deleted(site):
     (data / ".gitkeep").touch()
     shutil.copy(snapshot, data)
     a.restore("--replace", fails="nightly.keel is not a file of the member")
-    (data / snapshot.name).unlink()
+    a.restore("--replace", "--dry-run", fails="nightly.keel is not a file of the member")
+    (data / "next").mkdir()
+    (data / snapshot.name).rename(data / "next" / snapshot.name)
+    a.restore("--replace", fails="next/nightly.keel is not a file of the member")
+    (data / "next" / snapshot.name).unlink()
+    (data / "wal").rename(site.folder / "wal")
+    (data / "wal").symlink_to(site.folder / "wal")
+    a.restore("--replace", fails="wal is a link or a mount point")
+    (data / "wal").unlink()
+    (site.folder / "wal").rename(data / "wal")
+    certificates = [data / "tls/ca.key", data / "fixtures/key.pem"]
+    for path in certificates:
+        path.parent.mkdir()
+        path.write_text("key")
     a.restore("--replace")
+    assert all(path.exists() for path in certificates)
     a.kill()
 
     # This is what a killed restore leaves on a host whose join has failed.
@@ -98,9 +116,9 @@ def test_the_operators_own_files_are_neither_set_aside_nor_deleted(site):
     (data / "backups").symlink_to(snapshot.parent)
     words = snapshot, "--replace", "--force", f"--to={revision}", f"--recovery-key={site.recovery_key(a)}"
     a.restore(*words, fails="backups is not a file of the member")
-    (data / "backups").unlink()
+    (data / "backups").rename(data / "restoring/link")  # the user of keeld must not make root delete through a link
     a.restore(*words)
-    assert value_of(a, "k") == "v" and "data/before" in set_aside(a)
+    assert snapshot.exists() and value_of(a, "k") == "v" and "data/before" in set_aside(a)
 
 
 def test_a_surviving_disk_is_shared_and_stays_usable(site):

@@ -21,7 +21,6 @@
 #include "net/io/system_clock.h"
 #include "net/io/url.h"
 #include "server/backup/restore/data_exchange.h"
-#include "server/backup/restore/staging_directory.h"
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
 #include "server/storage/encryption/master_key.h"
@@ -263,6 +262,7 @@ Status Host::ChooseNewMember() {
 }
 
 Result<std::string> Host::SetDataAside() {
+  KEEL_RETURN_IF_ERROR(restore::ListFilesOfMember(data_dir_).status());
   KEEL_RETURN_IF_ERROR(service_->Stop());
   KEEL_ASSIGN_OR_RETURN(const auto exchange, restore::DataExchange::Begin(data_dir_));
   return exchange->Commit(net::SystemClock());
@@ -316,9 +316,9 @@ Status Host::WriteProfile(std::vector<std::string> endpoints, const std::string&
 
 Result<restore::RestoreOptions> Host::BeginCluster(Cluster* cluster) const {
   // The lock on the host shows that the command which has left this behind was killed.
-  if (PosixFileSystem files; !HasData() && PathExists(data_dir_ + "/restoring")) {
+  if (std::error_code ignored; !HasData() && PathExists(data_dir_ + "/restoring")) {
     KEEL_ASSIGN_OR_RETURN(const auto paths, restore::ListFilesOfMember(data_dir_));
-    for (const std::string& path : paths) restore::RemoveTree(&files, path);
+    for (const std::string& path : paths) std::filesystem::remove_all(path, ignored);
   }
   KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
   KEEL_ASSIGN_OR_RETURN(cluster->keys.member, MakeMemberKey());

@@ -177,9 +177,16 @@ Status Evidence::CheckMayStop() {
   if (site_.is_drill && context_.arguments().before_dashes > 0) return {};
   ReadDisk();
   KEEL_RETURN_IF_ERROR(CheckHasMoreThanDrill());
-  if (!disk_.has_value() || !disk_->is_running) return {};
-  AskMembers();
-  return CheckIsDown();
+  if (disk_.has_value() && disk_->is_running) {
+    AskMembers();
+    KEEL_RETURN_IF_ERROR(CheckIsDown());
+  }
+  return CheckCanSetAside();
+}
+
+Status Evidence::CheckCanSetAside() const {
+  if (!restore::HoldsMember(site_.data_dir)) return {};
+  return restore::ListFilesOfMember(site_.data_dir).status();
 }
 
 Status Evidence::Collect() {

@@ -34,8 +34,10 @@ class Evidence {
 
   Evidence(const CommandContext& context, RestoreSite site, backup::Keys keys);
 
-  // Fails if this host's member must not be stopped, because its cluster may need it.
+  // Fails if this host's member must not be stopped, because its cluster may need it, or because
+  // the restore would be refused for the files in its directory.
   Status CheckMayStop();
+  Status CheckCanSetAside() const;
   Status Collect();
   // Asks the members again, and adds what the restored state says about its cluster.
   Status Update(const restore::RestoreOptions::OldCluster& old, const RestoreSource& chosen);

@@ -90,7 +90,8 @@ Status Restorer::ShowPlan() {
   Print(evidence_.DrawTable());
   const auto best = ChooseSource(evidence_.sources(), evidence_.wishes());
   const Result<RestoreSource> chosen = Decide();
-  const Status refusal = chosen.ok() ? evidence_.CheckIsComplete(*chosen) : chosen.status();
+  Status refusal = chosen.ok() ? evidence_.CheckIsComplete(*chosen) : chosen.status();
+  if (refusal.ok()) refusal = evidence_.CheckCanSetAside();
   if (best.ok()) {
     Print("The best source is " + (*best)->name + ", of the cluster " +
           HexNumber((*best)->cluster_id) + ".\n");

@@ -29,12 +29,15 @@ bool EntryExists(const std::string& path) {
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
+bool IsWrittenByExchange(const std::string& name) {
+  return name == "next" || name == "LOCK" || name.starts_with(node::kSetAsidePrefix);
+}
+
 // Keel has its self-signed certificates in tls/, and etcd has left its own in fixtures/. They do
 // not depend on the cluster, and the operator's certificates may be among them.
 bool StaysInPlace(const std::string& name) {
-  return name == "next" || name == "LOCK" || name == "lost+found" || name == "tls" ||
-         name == "fixtures" || name == node::kOldEtcdName || name == node::kEtcdGuardName ||
-         name.starts_with(node::kSetAsidePrefix);
+  return IsWrittenByExchange(name) || name == "lost+found" || name == "tls" || name == "fixtures" ||
+         name == node::kOldEtcdName || name == node::kEtcdGuardName;
 }
 
 bool BelongsToMember(std::string_view name) {
@@ -95,13 +98,17 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory)
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, PosixFileSystem().List(directory));
   std::vector<std::string> paths;
   for (const std::string& name : names) {
-    if (StaysInPlace(name)) continue;
-    paths.push_back(directory + "/" + name);
-    // An empty file, such as .gitkeep, has nothing to lose.
+    const std::string path = directory + "/" + name;
     std::error_code ignored;
-    if (BelongsToMember(name) || std::filesystem::file_size(paths.back(), ignored) == 0) continue;
+    // The user of keeld can make such a link, and root would then write and chown through it.
+    if (IsWrittenByExchange(name) && std::filesystem::is_symlink(path, ignored))
+      return FailedPrecondition(path + " is a link: remove it, and repeat the command");
+    if (StaysInPlace(name)) continue;
+    paths.push_back(path);
+    // An empty file, such as .gitkeep, has nothing to lose.
+    if (BelongsToMember(name) || std::filesystem::file_size(path, ignored) == 0) continue;
     return FailedPrecondition(
-        paths.back() +
+        path +
         " is not a file of the member, and may be a backup or another server's data: move it out "
         "of the data directory, and repeat the command");
   }
@@ -125,6 +132,7 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
   std::unique_ptr<DataExchange> exchange(
       new DataExchange(std::filesystem::canonical(directory, error)));
   if (error) return ErrnoStatus(error.value(), directory);
+  KEEL_RETURN_IF_ERROR(ListFilesOfMember(directory).status());
   auto lock = exchange->files_.Lock(directory + "/LOCK");
   if (lock.status().code() == Code::kUnavailable)
     return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
@@ -138,7 +146,6 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
     (void)::rmdir(AsideFolder(exchange->directory_, plan).c_str());
   std::filesystem::remove_all(exchange->next(), error);
   if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
-  KEEL_RETURN_IF_ERROR(ListFilesOfMember(directory).status());
   return exchange;
 }
 

@@ -10,7 +10,7 @@ from tests.system.conformance import newest
 from tests.system.conformance.calls import SECURE_SUITES
 
 pytestmark = pytest.mark.cluster(make=TlsCluster)
-SCANS = ("--sslv2", "--sslv3", "--tlsv1", "--tlsv1_1", "--tlsv1_2", "--tlsv1_3", "--elliptic_curves", "--compression",
+SCANS = ("--sslv2", "--sslv3", "--tlsv1", "--tlsv1_1", "--tlsv1_2", "--tlsv1_3", "--supported_groups", "--compression",
          "--heartbleed", "--openssl_ccs", "--robot", "--reneg", "--early_data", "--ems")
 # Each row has a scan, a field of its result and the expected value.
 EXPECTED = (
@@ -20,6 +20,7 @@ EXPECTED = (
     ("openssl_ccs_injection", "is_vulnerable_to_ccs_injection", False),
     ("robot", "robot_result", "NOT_VULNERABLE_RSA_NOT_SUPPORTED"),
     ("session_renegotiation", "is_vulnerable_to_client_renegotiation_dos", False),
+    ("supported_groups", "supported_finite_field_dh_groups", []),
     ("tls_extended_master_secret", "supports_ems_extension", True),
 )
 
@@ -47,8 +48,7 @@ def check_port(sslyze, cluster, url, expected):
         assert result_of(name)[field] == value, name
     assert {each["cipher_suite"]["openssl_name"] for version in ("tls_1_2", "tls_1_3")
             for each in result_of(f"{version}_cipher_suites")["accepted_cipher_suites"]} == SECURE_SUITES
-    assert ({curve["name"] for curve in result_of("elliptic_curves")["supported_curves"]}
-            == {"X25519", "secp256r1", "secp384r1", "secp521r1"})
+    assert set(result_of("supported_groups")["supported_elliptic_curve_groups"]) == {"x25519", "secp256r1", "secp384r1", "secp521r1"}
     cluster.wait_healthy()
 
 

@@ -35,7 +35,7 @@ cgroups = "disabled"
 default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
 log_driver = "k8s-file"
 # A query that Podman's DNS server misses after a container has stopped is repeated only after five seconds.
-env = ["KEELCTL_DIAL_TIMEOUT=120s"]
+env = ["KEELCTL_DIAL_TIMEOUT=30s", "KEELCTL_COMMAND_TIMEOUT=30s"]
 [engine]
 cgroup_manager = "cgroupfs"
 events_logger = "file"

@@ -146,7 +146,7 @@ def test_a_majority_of_empty_pods_starts_no_second_cluster(release):
     release.kubectl("scale", "statefulset/keel", "--replicas=3")
     for name in ("keel-1", "keel-2"):
         release.wait_log(name, "already running")
-    lost = re.search(r"has the id (\w+)", release.run_block(ask, POD="keel-0"))[1]
+    lost = re.search(r"The best source is keel-0, of the cluster (\w+)", release.run_block(ask, POD="keel-0"))[1]
     with release.replacing(*pods(3)):
         release.run_block(recover, POD="keel-0", ID=lost)
     assert sorted(release.members()) == pods(3)

@@ -62,12 +62,16 @@ securityContext:
 - {name: KEELCTL_ENDPOINTS, value: "https://{{ include "keel.host" . }}:2379"}
 {{- end }}
 
+{{/* The root file system is read-only, and a restore or an import needs temporary files. */}}
 {{- define "keel.mounts" -}}
+- {name: tmp, mountPath: /tmp}
 - {name: scripts, mountPath: /etc/keel/scripts, readOnly: true}
 - {name: root-tls, mountPath: /etc/keel/root-tls, readOnly: true}
 {{- end }}
 
 {{- define "keel.volumes" -}}
+- name: tmp
+  emptyDir: {}
 - name: scripts
   configMap: {name: {{ .Release.Name }}-scripts}
 - name: root-tls

@@ -1,10 +1,10 @@
 """Tests a cluster with Debian's Python client etcd3. tests/system/current also runs these tests with the newest release,
 and with its fork pyetcd, which has the same names."""
 
+import concurrent.futures
 import contextlib
 import importlib
 import os
-import threading
 
 import grpc
 import pytest
@@ -179,11 +179,8 @@ def test_counters_add_up_under_contention(cluster):
                 if client.replace("py-counter", old, str(int(old) + 1)):
                     break
 
-    threads = [threading.Thread(target=add, args=(c,)) for c in clients]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(60)
+    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+        list(pool.map(add, clients))
     assert clients[0].get("py-counter")[0] == b"60"
 
 

@@ -116,7 +116,7 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory)
     return FailedPrecondition(
         *other +
         " is a link or a mount point, so it cannot be set aside: save the member with `keelctl "
-        "snapshot save FILE --data-dir`, empty the directory, and restore that file");
+        "snapshot save FILE --data-dir`, move its files elsewhere, and restore that file");
   }
   return paths;
 }

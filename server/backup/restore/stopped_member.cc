@@ -197,8 +197,9 @@ class DirectoryReader {
     scratch_ = options_.scratch_parent + "/keelctl-store-XXXXXX";
     if (::mkdtemp(scratch_.data()) == nullptr) {
       scratch_.clear();
-      return FailedPrecondition("no temporary directory can be created in " +
-                                options_.scratch_parent);
+      return FailedPrecondition(
+          "no temporary directory can be created in " + options_.scratch_parent +
+          ": make it writable. TMPDIR names a directory to use instead of /tmp");
     }
     return LoadKeys({PathOf("wal"), scratch_});
   }

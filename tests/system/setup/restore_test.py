@@ -87,6 +87,7 @@ def test_the_operators_own_files_are_neither_set_aside_nor_deleted(site):
     revision = revision_of_put(a, "k", "v")
     a.ctl("snapshot", "save", snapshot)
     a.kill()
+    a.restore("--replace", fails="TMPDIR names a directory", TMPDIR=str(site.folder / "missing"))
     (data / ".gitkeep").touch()
     shutil.copy(snapshot, data)
     a.restore("--replace", fails="nightly.keel is not a file of the member")

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/fs/posix_file.h"
@@ -191,6 +192,21 @@ Result<struct stat> FactsOf(const std::string& path) {
   return facts;
 }
 
+Result<PosixFile> OpenAs(const FileOwner& owner, const std::string& path, int flags) {
+  std::optional<PosixFile> file;
+  KEEL_RETURN_IF_ERROR(owner.Run([&]() -> Status {
+    KEEL_ASSIGN_OR_RETURN(file, PosixFile::Open(path, {.flags = flags}));
+    return {};
+  }));
+  return *std::move(file);
+}
+
+// `call` is a system call that sets errno.
+template <class Call>
+Status ChangeAs(const FileOwner& owner, const std::string& what, const Call& call) {
+  return owner.Run([&] { return call() == 0 ? Status() : ErrnoStatus(errno, what); });
+}
+
 }  // namespace
 
 Result<std::unique_ptr<ReadableFile>> PosixFileSystem::OpenReadable(const std::string& path,
@@ -206,14 +222,13 @@ Result<std::unique_ptr<ReadableFile>> PosixFileSystem::OpenReadable(const std::s
 
 Result<std::unique_ptr<AppendableFile>> PosixFileSystem::OpenAppendable(const std::string& path,
                                                                         OpenMode mode) {
-  KEEL_ASSIGN_OR_RETURN(PosixFile file,
-                        PosixFile::Open(path, {.flags = O_WRONLY | O_APPEND | FlagsOf(mode)}));
+  KEEL_ASSIGN_OR_RETURN(PosixFile file, OpenAs(owner_, path, O_WRONLY | O_APPEND | FlagsOf(mode)));
   return std::make_unique<PosixAppendable>(std::move(file));
 }
 
 Result<std::unique_ptr<WritableFile>> PosixFileSystem::OpenWritable(const std::string& path,
                                                                     OpenMode mode) {
-  KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDWR | FlagsOf(mode)}));
+  KEEL_ASSIGN_OR_RETURN(PosixFile file, OpenAs(owner_, path, O_RDWR | FlagsOf(mode)));
   return std::make_unique<PosixWritable>(std::move(file));
 }
 
@@ -248,32 +263,25 @@ Result<uint64_t> PosixFileSystem::SizeBytes(const std::string& path) {
 
 Status PosixFileSystem::CreateDirectory(const std::string& directory) {
   // Only the owner may enter the directory, which holds users' data.
-  if (::mkdir(directory.c_str(), 0700) != 0) return ErrnoStatus(errno, "mkdir " + directory);
-  return {};
+  return ChangeAs(owner_, "mkdir " + directory, [&] { return ::mkdir(directory.c_str(), 0700); });
 }
 
 Status PosixFileSystem::RemoveDirectory(const std::string& directory) {
-  if (::rmdir(directory.c_str()) != 0) return ErrnoStatus(errno, "rmdir " + directory);
-  return {};
+  return ChangeAs(owner_, "rmdir " + directory, [&] { return ::rmdir(directory.c_str()); });
 }
 
 Status PosixFileSystem::Remove(const std::string& path) {
-  if (::unlink(path.c_str()) != 0) return ErrnoStatus(errno, "remove " + path);
-  return {};
+  return ChangeAs(owner_, "remove " + path, [&] { return ::unlink(path.c_str()); });
 }
 
 Status PosixFileSystem::Rename(const RenameOptions& options) {
-  if (::rename(options.from.c_str(), options.to.c_str()) != 0) {
-    return ErrnoStatus(errno, "rename " + options.from + " to " + options.to);
-  }
-  return {};
+  return ChangeAs(owner_, "rename " + options.from + " to " + options.to,
+                  [&] { return ::rename(options.from.c_str(), options.to.c_str()); });
 }
 
 Status PosixFileSystem::Link(const RenameOptions& options) {
-  if (::link(options.from.c_str(), options.to.c_str()) != 0) {
-    return ErrnoStatus(errno, "link " + options.from + " to " + options.to);
-  }
-  return {};
+  return ChangeAs(owner_, "link " + options.from + " to " + options.to,
+                  [&] { return ::link(options.from.c_str(), options.to.c_str()); });
 }
 
 Result<bool> PosixFileSystem::IsLinked(const std::string& path) {
@@ -290,7 +298,11 @@ Status PosixFileSystem::SyncDirectory(const std::string& directory) {
 
 Result<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const std::string& path) {
   while (true) {
-    KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDWR | O_CREAT}));
+    // Root locks the files of other users, so a link must not make it create a file elsewhere.
+    Result<PosixFile> opened = OpenAs(owner_, path, O_RDWR);
+    if (opened.status().code() == Code::kNotFound)
+      opened = OpenAs(owner_, path, O_RDWR | O_CREAT | O_NOFOLLOW);
+    KEEL_ASSIGN_OR_RETURN(PosixFile file, std::move(opened));
     if (::flock(file.descriptor(), LOCK_EX | LOCK_NB) != 0) {
       if (errno == EWOULDBLOCK) {
         return Unavailable("lock " + path +

@@ -5,15 +5,16 @@
 // are repeated and partial ones continued; descriptors are closed on exec. Every failure names the
 // call and the path.
 //
-// The class has no state, so one instance serves the whole process from any thread. It outlives the
-// files that it opened.
+// One instance can serve the whole process from any thread. It outlives the files that it opened.
 #pragma once
 
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/file_system.h"
+#include "base/fs/file_owner.h"
 #include "base/result.h"
 #include "base/status.h"
 
@@ -21,6 +22,10 @@ namespace keel {
 
 class PosixFileSystem : public FileSystem {
  public:
+  // From now on, all changes are made as this owner; reading is not affected. No other call may
+  // run.
+  void WriteAs(FileOwner owner) { owner_ = std::move(owner); }
+
   Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,
                                                      AccessPattern pattern) override;
   Result<std::unique_ptr<AppendableFile>> OpenAppendable(const std::string& path,
@@ -42,6 +47,9 @@ class PosixFileSystem : public FileSystem {
 
   Result<std::unique_ptr<FileLock>> Lock(const std::string& path) override;
   Result<DiskSpace> Space(const std::string& path) override;
+
+ private:
+  FileOwner owner_;
 };
 
 }  // namespace keel

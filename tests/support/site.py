@@ -51,7 +51,8 @@ class Host:
         return keelctl("cluster", "init", *self.place, *words, **options)
 
     def restore(self, *words, **options):
-        return keelctl("restore", *self.place, *words, **options)
+        """A restore also asks the default endpoint, where the cluster of `./run up` may run."""
+        return keelctl("restore", *self.place, *words, KEELCTL_ENDPOINTS="127.0.0.1:1", **options)
 
     def start(self):
         """Does not wait for a majority."""

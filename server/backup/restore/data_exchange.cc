@@ -29,14 +29,11 @@ bool EntryExists(const std::string& path) {
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
-bool IsWrittenByExchange(const std::string& name) {
-  return name == "next" || name == "LOCK" || name.starts_with(node::kSetAsidePrefix);
-}
-
 // Keel has its self-signed certificates in tls/, and etcd has left its own in fixtures/. They do
 // not depend on the cluster, and the operator's certificates may be among them.
 bool StaysInPlace(const std::string& name) {
-  return IsWrittenByExchange(name) || name == "lost+found" || name == "tls" || name == "fixtures" ||
+  return name == "next" || name == "LOCK" || name.starts_with(node::kSetAsidePrefix) ||
+         name == "lost+found" || name == "tls" || name == "fixtures" ||
          name == node::kOldEtcdName || name == node::kEtcdGuardName;
 }
 
@@ -48,7 +45,7 @@ bool BelongsToMember(std::string_view name) {
   return std::ranges::count(Split(kNames, ' '), name) > 0;
 }
 
-// The user of keeld can write the plan, so it must not lead root out of the directory.
+// Returns no lines if the plan is missing, or has a line that is not the name of an entry.
 std::vector<std::string> ReadExchangePlan(const std::string& path) {
   std::vector<std::string> lines = Split(ReadFile(path).value_or(""), '\n');
   const bool is_plain = std::ranges::none_of(lines, [](const std::string& line) {
@@ -69,21 +66,12 @@ bool IsLinkOrMountPoint(const std::string& path) {
          (S_ISLNK(facts.stx_mode) || (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
 }
 
-// Root may restore for the user of keeld.
-Status CopyOwner(const std::string& from, const std::string& tree) {
-  struct stat facts{};
-  if (::geteuid() != 0 || ::stat(from.c_str(), &facts) != 0) return {};
-  const auto change = [&facts](const std::string& path) {
-    return ::lchown(path.c_str(), facts.st_uid, facts.st_gid) == 0
-               ? Status()
-               : ErrnoStatus(errno, "chown " + path);
-  };
-  std::error_code error;
-  for (std::filesystem::recursive_directory_iterator entry(tree, error), end;
-       !error && entry != end; entry.increment(error)) {
-    KEEL_RETURN_IF_ERROR(change(entry->path()));
-  }
-  return error ? ErrnoStatus(error.value(), tree) : change(tree);
+Status RemoveAllAs(const FileOwner& owner, const std::string& path) {
+  return owner.Run([&path] {
+    std::error_code error;
+    std::filesystem::remove_all(path, error);
+    return error ? ErrnoStatus(error.value(), "remove " + path) : Status();
+  });
 }
 
 }  // namespace
@@ -94,17 +82,15 @@ bool HoldsMember(const std::string& directory) {
          std::filesystem::is_regular_file(directory + "/member", ignored);
 }
 
-Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory) {
+Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory,
+                                                   const FileOwner& owner) {
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, PosixFileSystem().List(directory));
   std::vector<std::string> paths;
   for (const std::string& name : names) {
     const std::string path = directory + "/" + name;
-    std::error_code ignored;
-    // The user of keeld can make such a link, and root would then write and chown through it.
-    if (IsWrittenByExchange(name) && std::filesystem::is_symlink(path, ignored))
-      return FailedPrecondition(path + " is a link: remove it, and repeat the command");
     if (StaysInPlace(name)) continue;
     paths.push_back(path);
+    std::error_code ignored;
     // An empty file, such as .gitkeep, has nothing to lose.
     if (BelongsToMember(name) || std::filesystem::file_size(path, ignored) == 0) continue;
     return FailedPrecondition(
@@ -118,7 +104,21 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory)
         " is a link or a mount point, so it cannot be set aside: save the member with `keelctl "
         "snapshot save FILE --data-dir`, move its files elsewhere, and restore that file");
   }
+  // Otherwise a move could fail after the commit.
+  for (const std::string& path : paths) {
+    if (std::error_code ignored; std::filesystem::is_directory(path, ignored))
+      KEEL_RETURN_IF_ERROR(owner.CheckOwns(path));
+  }
   return paths;
+}
+
+Status RemoveKilledRestore(const std::string& directory, const FileOwner& owner) {
+  if (EntryExists(directory + "/" + kVersionFile) ||
+      !EntryExists(directory + "/" + node::kRestoringName))
+    return {};
+  KEEL_ASSIGN_OR_RETURN(const auto paths, ListFilesOfMember(directory, owner));
+  for (const std::string& path : paths) KEEL_RETURN_IF_ERROR(RemoveAllAs(owner, path));
+  return {};
 }
 
 std::string NameOfNow(const Clock& clock) {
@@ -127,35 +127,34 @@ std::string NameOfNow(const Clock& clock) {
   return time.substr(0, time.find_first_of(".Z")) + "Z";
 }
 
-Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& directory) {
+Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& directory,
+                                                          const FileOwner& owner) {
   std::error_code error;
   std::unique_ptr<DataExchange> exchange(
-      new DataExchange(std::filesystem::canonical(directory, error)));
+      new DataExchange(std::filesystem::canonical(directory, error), owner));
   if (error) return ErrnoStatus(error.value(), directory);
-  KEEL_RETURN_IF_ERROR(ListFilesOfMember(directory).status());
+  KEEL_RETURN_IF_ERROR(ListFilesOfMember(directory, owner).status());
   auto lock = exchange->files_.Lock(directory + "/LOCK");
   if (lock.status().code() == Code::kUnavailable)
     return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
   // An exchange that has the lock removes that folder, which could be the operator's own.
   if (EntryExists(exchange->next()))
-    KEEL_RETURN_IF_ERROR(ListFilesOfMember(exchange->next()).status());
+    KEEL_RETURN_IF_ERROR(ListFilesOfMember(exchange->next(), owner).status());
   KEEL_ASSIGN_OR_RETURN(exchange->lock_, std::move(lock));
   if (exchange->IsCommitted()) KEEL_RETURN_IF_ERROR(exchange->MakeMoves());
   // A crash just before the commit has left an empty folder, which could pass for the old member.
   if (const auto plan = ReadExchangePlan(exchange->PlanPath()); !plan.empty())
-    (void)::rmdir(AsideFolder(exchange->directory_, plan).c_str());
-  std::filesystem::remove_all(exchange->next(), error);
-  if (error) return ErrnoStatus(error.value(), "remove " + exchange->next());
+    (void)exchange->files_.RemoveDirectory(AsideFolder(exchange->directory_, plan));
+  KEEL_RETURN_IF_ERROR(RemoveAllAs(owner, exchange->next()));
   return exchange;
 }
 
-Status DataExchange::Finish(const std::string& directory) {
-  return DataExchange(directory).IsCommitted() ? Begin(directory).status() : Status();
+Status DataExchange::Finish(const std::string& directory, const FileOwner& owner) {
+  return DataExchange(directory, owner).IsCommitted() ? Begin(directory, owner).status() : Status();
 }
 
 DataExchange::~DataExchange() {
-  std::error_code ignored;
-  if (lock_ != nullptr && !IsCommitted()) std::filesystem::remove_all(next(), ignored);
+  if (lock_ != nullptr && !IsCommitted()) (void)RemoveAllAs(owner_, next());
 }
 
 // While the old VERSION is in place, keeld may have run again, and the new member may be outdated.
@@ -173,7 +172,6 @@ Result<std::string> DataExchange::Commit(const Clock& clock) {
                  [](const std::string& name) { return name == kVersionFile; });
   plan.insert(plan.end(), names.begin(), names.end());
   if (!EntryExists(next())) KEEL_RETURN_IF_ERROR(files_.CreateDirectory(next()));
-  KEEL_RETURN_IF_ERROR(CopyOwner(directory_, next()));
   KEEL_ASSIGN_OR_RETURN(const auto file,
                         files_.OpenAppendable(PlanPath() + ".new", OpenMode::kCreateNew));
   KEEL_RETURN_IF_ERROR(file->Append(Join(plan, "\n")));
@@ -205,9 +203,7 @@ Status DataExchange::MakeMoves() {
   std::partition(names.begin(), names.end(),
                  [](const std::string& name) { return name != kVersionFile; });
   for (const std::string& name : names) KEEL_RETURN_IF_ERROR(move(name, next(), directory_));
-  std::error_code ignored;  // the next exchange removes it
-  std::filesystem::remove_all(next(), ignored);
-  KEEL_RETURN_IF_ERROR(CopyOwner(directory_, aside));
+  (void)RemoveAllAs(owner_, next());  // the next exchange tries again
   return files_.SyncDirectory(directory_);
 }
 

@@ -100,7 +100,8 @@ class DirectoryReader {
     is_kept_ = true;
     KEEL_RETURN_IF_ERROR(ReadRecord());
     KEEL_RETURN_IF_ERROR(LoadKeys({PathOf("wal")}));
-    KEEL_RETURN_IF_ERROR(MirrorStore(root));
+    // The owner reads the old files too, or a link could get it a copy of any file.
+    KEEL_RETURN_IF_ERROR(options_.owner.Run([&] { return MirrorStore(root); }));
     KEEL_ASSIGN_OR_RETURN(auto engine, restore::OpenState(options, root));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options.version_max},
                                                              std::move(engine)));
@@ -237,7 +238,7 @@ class DirectoryReader {
       const fs::file_type type = fs::symlink_status(source, error).type();
       if (type == fs::file_type::directory && name.starts_with("store-")) {
         KEEL_RETURN_IF_ERROR(Mirror(source, to + "/" + name));
-      } else if (type == fs::file_type::regular) {  // a link could lead root to any file
+      } else if (type == fs::file_type::regular) {
         const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
         KEEL_RETURN_IF_ERROR(MirrorFile({.from = source, .to = to + "/" + name},
                                         is_old_sstable || name.ends_with(".values")));
@@ -255,7 +256,7 @@ class DirectoryReader {
       if (fs::copy_file(file.from, file.to, error))
         fs::permissions(file.to, fs::perms::owner_write, fs::perm_options::add, error);
     }
-    if (error) return FailedPrecondition(file.from + " cannot be copied: " + error.message());
+    if (error) return ErrnoStatus(error.value(), "copy " + file.from);
     if (!is_kept_) return {};
     KEEL_ASSIGN_OR_RETURN(const auto copy, disk_.OpenWritable(file.to, OpenMode::kExisting));
     return copy->Sync();

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "base/clock.h"
+#include "base/fs/file_owner.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "raft/log.h"
@@ -27,6 +28,7 @@ struct StoppedMemberOptions {
   std::string data_dir;
   std::string encryption_key;  // the member's master key; empty: none
   std::string scratch_parent;  // an existing directory, which gets the temporary one
+  FileOwner owner = {};        // of the new member, which takes over the files
 };
 
 struct StoppedMember {

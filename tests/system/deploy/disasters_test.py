@@ -59,6 +59,17 @@ def address_of(host):
     return host.endpoint.removesuffix(":2379")
 
 
+def links_of_a_hijacked_keeld(host):
+    """The user `keel` points the data directory, and then the target of a forged plan, to a folder of root."""
+    as_keel = "cd /var/lib/keel; setpriv --reuid=keel --regid=keel --clear-groups sh -ec"
+    host.run(f"mkdir /srv/of-root; install -d -o keel -g keel /var/lib/keel; {as_keel} 'ln -s /srv/of-root data'")
+    assert "Permission denied" in host.run(f"if keelctl cluster init --address {address_of(host)} 2>&1; then false; fi")
+    host.run(f"{as_keel} 'rm data; mkdir -p data/next; cd data; touch vote; printf \"1\\nvote\" >next/exchange; ln -s /srv/of-root before-1'")
+    assert "Permission denied" in refusal(host, "--replace")
+    assert host.run("ls -A /srv/of-root; stat -c %U /srv/of-root").split() == ["root"]
+    host.run("rm -r /var/lib/keel/data; mkdir /var/lib/keel/data")  # A new disk that is mounted there belongs to root too.
+
+
 def a_stale_survivor(a, b, c):
     a.run("systemctl stop keeld")
     with load_on(b, c) as load:
@@ -138,6 +149,7 @@ def a_stolen_host(thief, a, b, new):
 def run_hosts(*arguments):
     with booted_hosts("abcd", *arguments) as hosts:
         a, b, c, d = hosts.values()
+        links_of_a_hijacked_keeld(d)
         a.run("keelctl cluster init --address 10.0.0.1; mv /etc/keel/recovery.key .")
         d.put("recovery.key", a.run("cat recovery.key").encode())
         let_join(a, b, c)

@@ -117,24 +117,9 @@ def test_the_operators_own_files_are_neither_set_aside_nor_deleted(site):
     (data / "backups").symlink_to(snapshot.parent)
     words = snapshot, "--replace", "--force", f"--to={revision}", f"--recovery-key={site.recovery_key(a)}"
     a.restore(*words, fails="backups is not a file of the member")
-    (data / "backups").rename(data / "restoring/link")  # the user of keeld must not make root delete through a link
+    (data / "backups").rename(data / "restoring/link")  # nothing is deleted through a link
     a.restore(*words)
     assert snapshot.exists() and value_of(a, "k") == "v" and "data/before" in set_aside(a)
-
-
-def test_a_forged_plan_does_not_lead_root_out_of_the_data_directory(site):
-    a, = site.start("a")
-    a.kill()
-    data, elsewhere = a.folder / "data", site.folder / "elsewhere"
-    for folder in (elsewhere, data / "next"):
-        folder.mkdir()
-    (data / "next/exchange").write_text("1\nvote")
-    (data / "before-1").symlink_to(elsewhere)
-    (data / "VERSION").unlink()
-    try:
-        a.restore("--replace", fails="before-1 is a link")
-    finally:
-        assert not list(elsewhere.iterdir())
 
 
 def test_a_surviving_disk_is_shared_and_stays_usable(site):

@@ -89,7 +89,7 @@ Result<std::unique_ptr<Host>> Host::Open(const CommandContext& context) {
                               " belongs to a member that was set up by hand: stop that member and "
                               "move the file away, or use another --dir");
   }
-  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(host->data_dir_));
+  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(host->data_dir_, host->DataOwner()));
   if (host->IsStagedForData()) KEEL_RETURN_IF_ERROR(host->Commit());
   if (host->HasData() && !host->is_set_up()) {
     return FailedPrecondition(host->data_dir_ + " has a member's data, but " +
@@ -138,6 +138,8 @@ Status Host::Prepare() {
     // keeld may read the keys, but not change them. New files there get the folder's group.
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -g keel -m 2750 /etc/keel/ca"));
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -o keel -g keel -m 0700 /var/lib/keel"));
+    // The operator may have mounted a new disk there.
+    if (PathExists(data_dir_)) KEEL_RETURN_IF_ERROR(RunQuietly("chown -h keel:keel " + data_dir_));
   } else {
     const std::string& given = context_.flags().Text("dir");
     if (given.empty()) return InvalidArgument("--dir is empty: name a directory");
@@ -262,9 +264,9 @@ Status Host::ChooseNewMember() {
 }
 
 Result<std::string> Host::SetDataAside() {
-  KEEL_RETURN_IF_ERROR(restore::ListFilesOfMember(data_dir_).status());
+  KEEL_RETURN_IF_ERROR(restore::ListFilesOfMember(data_dir_, DataOwner()).status());
   KEEL_RETURN_IF_ERROR(service_->Stop());
-  KEEL_ASSIGN_OR_RETURN(const auto exchange, restore::DataExchange::Begin(data_dir_));
+  KEEL_ASSIGN_OR_RETURN(const auto exchange, restore::DataExchange::Begin(data_dir_, DataOwner()));
   return exchange->Commit(net::SystemClock());
 }
 
@@ -316,10 +318,7 @@ Status Host::WriteProfile(std::vector<std::string> endpoints, const std::string&
 
 Result<restore::RestoreOptions> Host::BeginCluster(Cluster* cluster) const {
   // The lock on the host shows that the command which has left this behind was killed.
-  if (std::error_code ignored; !HasData() && PathExists(data_dir_ + "/restoring")) {
-    KEEL_ASSIGN_OR_RETURN(const auto paths, restore::ListFilesOfMember(data_dir_));
-    for (const std::string& path : paths) std::filesystem::remove_all(path, ignored);
-  }
+  KEEL_RETURN_IF_ERROR(restore::RemoveKilledRestore(data_dir_, DataOwner()));
   KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
   KEEL_ASSIGN_OR_RETURN(cluster->keys.member, MakeMemberKey());
   cluster->token = "keel-" + keel::Hex(random);
@@ -357,8 +356,6 @@ Status Host::Stage(const Cluster& cluster) {
 
 // Each step before the last can be repeated.
 Status Host::Commit() {
-  if (uses_systemd_ && HasData())
-    KEEL_RETURN_IF_ERROR(RunQuietly("chown -R keel:keel " + ShellQuote(data_dir_)));
   const HostKeys staged{PathOf(kStagedFolder), keys().mode};
   const std::string old_key = ReadFile(keys().PathOf("member.key")).value_or("");
   if (is_set_up() && !old_key.empty() &&

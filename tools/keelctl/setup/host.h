@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "api/keel/setup.pb.h"
+#include "base/fs/file_owner.h"
 #include "server/backup/restore/restore.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/setup/host_keys.h"
@@ -61,6 +62,10 @@ class Host {
     return directory_ + "/" + name;
   }
   [[nodiscard]] const std::string& data_dir() const { return data_dir_; }
+  // Returns the user of keeld. That user could replace the data directory, but not its parent.
+  [[nodiscard]] FileOwner DataOwner() const {
+    return uses_systemd_ ? FileOwner::Of("/var/lib/keel") : FileOwner();
+  }
   [[nodiscard]] const LocalMember& member() const { return member_; }
   [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
   [[nodiscard]] bool HasData() const;

@@ -243,7 +243,9 @@ Result<std::string> BackupSource::PlanArchive() {
          ".\nThe restore needs " + DescribeCost(plan_.cost);
 }
 
-Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options) {
+Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options,
+                                                    const FileOwner& owner) {
+  files_.WriteAs(owner);
   options.files = &files_;
   options.snapshot = address_;
   options.keys = keys_;

@@ -47,7 +47,7 @@ class BackupSource {
 
     [[nodiscard]] std::string DescribeState() const;
   };
-  [[nodiscard]] Result<Outcome> Restore(restore::RestoreOptions options);
+  [[nodiscard]] Result<Outcome> Restore(restore::RestoreOptions options, const FileOwner& owner);
 
  private:
   [[nodiscard]] bool IsSnapshot();

@@ -66,7 +66,8 @@ restore::StoppedMemberOptions Evidence::DiskOptions() const {
   return {.clock = &clock,
           .data_dir = site_.data_dir,
           .encryption_key = site_.encryption_key,
-          .scratch_parent = TemporaryDirectory()};
+          .scratch_parent = TemporaryDirectory(),
+          .owner = site_.owner};
 }
 
 void Evidence::ReadDisk() {
@@ -186,7 +187,7 @@ Status Evidence::CheckMayStop() {
 
 Status Evidence::CheckCanSetAside() const {
   if (!restore::HoldsMember(site_.data_dir)) return {};
-  return restore::ListFilesOfMember(site_.data_dir).status();
+  return restore::ListFilesOfMember(site_.data_dir, site_.owner).status();
 }
 
 Status Evidence::Collect() {

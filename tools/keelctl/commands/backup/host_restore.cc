@@ -42,6 +42,7 @@ std::string DescribeRequest(const CommandContext& context) {
 
 Result<RestoreSite> SiteOf(const Host& host) {
   RestoreSite site{.data_dir = host.data_dir(),
+                   .owner = host.DataOwner(),
                    .former_urls = host.ReadFormerEndpoints(),
                    .is_drill = host.ReadRestoreNote().is_drill};
   KEEL_ASSIGN_OR_RETURN(site.encryption_key, host.LoadEncryptionKey());

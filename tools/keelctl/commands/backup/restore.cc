@@ -105,12 +105,13 @@ std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
 
 Status RestoreDirectory(CommandContext& context) {
   const FlagValues& flags = context.flags();
-  RestoreSite site{.data_dir = flags.Text("data-dir")};
+  RestoreSite site{.data_dir = flags.Text("data-dir"),
+                   .owner = FileOwner::Of(flags.Text("data-dir"))};
   KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
   KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
   Restorer restorer(context, site, keys);
   if (flags.Switch("dry-run")) return restorer.ShowPlan();
-  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(site.data_dir));
+  KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(site.data_dir, site.owner));
   restore::RestoreOptions options{.name = flags.Text("name"),
                                   .data_dir = site.data_dir,
                                   .token = flags.Text("initial-cluster-token"),
@@ -125,7 +126,7 @@ Status RestoreDirectory(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(options.initial_cluster, InitialClusterOf(context));
   KEEL_RETURN_IF_ERROR(restore::CheckInitialCluster(options));
   if (options.is_survivor)
-    KEEL_RETURN_IF_ERROR(restore::DataExchange::Begin(site.data_dir).status());
+    KEEL_RETURN_IF_ERROR(restore::DataExchange::Begin(site.data_dir, site.owner).status());
   KEEL_RETURN_IF_ERROR(restorer.Choose());
   KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, restorer.Restore(options));
   if (context.style().format == Format::kJson) context.Out(RestoredAsJson(outcome));

@@ -33,7 +33,10 @@ Status CheckWasInCharge(const restore::RestoreOptions::OldCluster& old) {
 }  // namespace
 
 Restorer::Restorer(const CommandContext& context, RestoreSite site, const backup::Keys& keys)
-    : context_(context), keys_(keys), evidence_(context, std::move(site), keys) {}
+    : context_(context),
+      keys_(keys),
+      owner_(site.owner),
+      evidence_(context, std::move(site), keys) {}
 
 void Restorer::Print(const std::string& text) const {
   if (context_.settings().style.format != Format::kJson) return context_.Out(text);
@@ -154,7 +157,7 @@ Status Restorer::Confirm(const restore::RestoreOptions::OldCluster& old) {
 
 Result<BackupSource::Outcome> Restorer::Build(restore::RestoreOptions options) {
   if (BackupSource* backup = is_drill_ ? &*drill_backup_ : evidence_.BackupOf(chosen_))
-    return backup->Restore(std::move(options));
+    return backup->Restore(std::move(options), owner_);
   const auto on_damage = [this](const Status& damage) {
     if (!evidence_.wishes().is_forced) {
       return DataLoss("this host's store is damaged (" + std::string(damage.message()) +
@@ -165,6 +168,7 @@ Result<BackupSource::Outcome> Restorer::Build(restore::RestoreOptions options) {
     return Status();
   };
   PosixFileSystem files;
+  files.WriteAs(owner_);
   options.files = &files;
   options.inherited_ring = evidence_.disk()->ring;
   BackupSource::Outcome outcome;
@@ -202,7 +206,8 @@ Result<BackupSource::Outcome> Restorer::Restore(restore::RestoreOptions options)
     return is_drill_ ? Status() : Confirm(old);
   };
   if (!restore::HoldsMember(options.data_dir)) return Build(std::move(options));
-  KEEL_ASSIGN_OR_RETURN(const auto exchange, restore::DataExchange::Begin(options.data_dir));
+  KEEL_ASSIGN_OR_RETURN(const auto exchange,
+                        restore::DataExchange::Begin(options.data_dir, owner_));
   options.data_dir = exchange->next();
   KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, Build(std::move(options)));
   KEEL_ASSIGN_OR_RETURN(aside_, exchange->Commit(clock));

@@ -45,6 +45,7 @@ class Restorer {
   const CommandContext& context_;
   const bool is_drill_ = context_.flags().Switch("drill");
   const backup::Keys keys_;
+  const FileOwner owner_;
   Evidence evidence_;
   std::optional<BackupSource> drill_backup_;
   RestoreSource chosen_;

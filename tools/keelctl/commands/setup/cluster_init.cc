@@ -85,7 +85,9 @@ class ClusterInit {
     }
     Host::Cluster cluster;
     KEEL_ASSIGN_OR_RETURN(restore::RestoreOptions options, host_->BeginCluster(&cluster));
-    options.files = &files_;
+    PosixFileSystem data_files;
+    data_files.WriteAs(host_->DataOwner());
+    options.files = &data_files;
     options.clock = &clock_;
     KEEL_ASSIGN_OR_RETURN(cluster.keys.ca, MakeCa());
     KEEL_RETURN_IF_ERROR(host_->Stage(cluster));

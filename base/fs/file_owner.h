@@ -1,0 +1,47 @@
+// Lets root change files as the user who owns them, as a restore does in the directory of a
+// service.
+//
+// That user can put a link in place of any file or folder there, at any moment. No check can
+// exclude that, but a change that is made with the user's own rights gains the user nothing. It
+// also gives new files the right owner at once.
+//
+// An object is a plain value, and any thread may use it. Run() affects only the calling thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/status.h"
+
+namespace keel {
+
+class FileOwner {
+ public:
+  // The user of this process.
+  FileOwner() = default;
+  // Returns the owner of the directory if this process is root and may act as other users.
+  // Otherwise, or if the directory is missing, it returns the user of this process.
+  [[nodiscard]] static FileOwner Of(const std::string& directory);
+
+  // Makes the call with the owner's rights to files. The call must start no thread or process.
+  Status Run(const std::function<Status()>& call) const;
+  // Returns an error that says what to do if root acts as an owner to whom `path` does not belong.
+  Status CheckOwns(const std::string& path) const;
+
+ private:
+  [[nodiscard]] bool TakeRights() const;
+  void ReturnRights() const;
+  [[nodiscard]] std::string Advice() const;
+
+  uid_t user_ = 0;  // 0: the user of this process
+  gid_t group_ = 0;
+  std::vector<gid_t> own_groups_;
+  // The owner cannot reach the directory from here, as with the volume of a container. So Run()
+  // keeps root's right to read, but not that to write.
+  bool keeps_reading_ = false;
+};
+
+}  // namespace keel

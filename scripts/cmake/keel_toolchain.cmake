@@ -150,7 +150,10 @@ endif()
 find_program(KEEL_MOLD mold)
 find_program(KEEL_LLD ld.lld)
 if(KEEL_MOLD AND NOT KEEL_SANITIZE)
-  add_link_options(-fuse-ld=mold)
+  # With separate-code, the data starts on a page of its own. Without it, a program of mold 1.10 cannot
+  # be loaded if its code ends within the last bytes of a page ("cannot apply additional memory
+  # protection after relocation").
+  add_link_options(-fuse-ld=mold LINKER:-z,separate-code)
   if(CMAKE_CROSSCOMPILING)
     # A cross compiler does not look for mold in PATH.
     cmake_path(GET KEEL_MOLD PARENT_PATH mold_directory)

@@ -22,26 +22,18 @@ class FileOwner {
  public:
   // The user of this process.
   FileOwner() = default;
-  // Returns the owner of the directory if this process is root and may act as other users.
-  // Otherwise, or if the directory is missing, it returns the user of this process.
+  // Returns the user and the group of a directory that no other user can replace. If it is missing,
+  // or this process is not root, it returns the user of this process.
   [[nodiscard]] static FileOwner Of(const std::string& directory);
 
   // Makes the call with the owner's rights to files. The call must start no thread or process.
   Status Run(const std::function<Status()>& call) const;
-  // Returns an error that says what to do if root acts as an owner to whom `path` does not belong.
-  Status CheckOwns(const std::string& path) const;
 
  private:
-  [[nodiscard]] bool TakeRights() const;
-  void ReturnRights() const;
-  [[nodiscard]] std::string Advice() const;
-
   uid_t user_ = 0;  // 0: the user of this process
   gid_t group_ = 0;
+  std::string directory_;
   std::vector<gid_t> own_groups_;
-  // The owner cannot reach the directory from here, as with the volume of a container. So Run()
-  // keeps root's right to read, but not that to write.
-  bool keeps_reading_ = false;
 };
 
 }  // namespace keel

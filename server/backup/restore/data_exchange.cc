@@ -45,6 +45,12 @@ bool BelongsToMember(std::string_view name) {
   return std::ranges::count(Split(kNames, ' '), name) > 0;
 }
 
+Status RefuseForeignFile(const std::string& path) {
+  return FailedPrecondition(path +
+                            " is not a file of the member, and may be a backup or another server's "
+                            "data: move it out of the data directory, and repeat the command");
+}
+
 // Returns no lines if the plan is missing, or has a line that is not the name of an entry.
 std::vector<std::string> ReadExchangePlan(const std::string& path) {
   std::vector<std::string> lines = Split(ReadFile(path).value_or(""), '\n');
@@ -64,6 +70,24 @@ bool IsLinkOrMountPoint(const std::string& path) {
   struct statx facts{};
   return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE, &facts) == 0 &&
          (S_ISLNK(facts.stx_mode) || (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
+}
+
+// The move of a folder changes its entry "..", and must not fail after the commit.
+Status CheckIsWritableIfFolder(const std::string& path) {
+  std::error_code ignored;
+  const bool is_denied = std::filesystem::is_directory(path, ignored) &&
+                         ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) != 0 &&
+                         errno == EACCES;
+  return is_denied ? ErrnoStatus(EACCES, "write " + path) : Status();
+}
+
+// An exchange removes its folder next/, which could be the operator's own.
+Status CheckHasOnlyNewMember(const std::string& next, const FileOwner& owner) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, PosixFileSystem().List(next));
+  for (const std::string& name : names) {
+    if (name != "LOCK" && StaysInPlace(name)) return RefuseForeignFile(next + "/" + name);
+  }
+  return ListFilesOfMember(next, owner).status();
 }
 
 Status RemoveAllAs(const FileOwner& owner, const std::string& path) {
@@ -93,10 +117,7 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory,
     std::error_code ignored;
     // An empty file, such as .gitkeep, has nothing to lose.
     if (BelongsToMember(name) || std::filesystem::file_size(path, ignored) == 0) continue;
-    return FailedPrecondition(
-        path +
-        " is not a file of the member, and may be a backup or another server's data: move it out "
-        "of the data directory, and repeat the command");
+    return RefuseForeignFile(path);
   }
   if (const auto other = std::ranges::find_if(paths, IsLinkOrMountPoint); other != paths.end()) {
     return FailedPrecondition(
@@ -104,11 +125,8 @@ Result<std::vector<std::string>> ListFilesOfMember(const std::string& directory,
         " is a link or a mount point, so it cannot be set aside: save the member with `keelctl "
         "snapshot save FILE --data-dir`, move its files elsewhere, and restore that file");
   }
-  // Otherwise a move could fail after the commit.
-  for (const std::string& path : paths) {
-    if (std::error_code ignored; std::filesystem::is_directory(path, ignored))
-      KEEL_RETURN_IF_ERROR(owner.CheckOwns(path));
-  }
+  for (const std::string& path : paths)
+    KEEL_RETURN_IF_ERROR(owner.Run([&path] { return CheckIsWritableIfFolder(path); }));
   return paths;
 }
 
@@ -137,9 +155,9 @@ Result<std::unique_ptr<DataExchange>> DataExchange::Begin(const std::string& dir
   auto lock = exchange->files_.Lock(directory + "/LOCK");
   if (lock.status().code() == Code::kUnavailable)
     return FailedPrecondition("keeld or another restore runs on " + directory + ": stop it first");
-  // An exchange that has the lock removes that folder, which could be the operator's own.
+  // This comes first, because the destructor of an exchange that has the lock removes that folder.
   if (EntryExists(exchange->next()))
-    KEEL_RETURN_IF_ERROR(ListFilesOfMember(exchange->next(), owner).status());
+    KEEL_RETURN_IF_ERROR(CheckHasOnlyNewMember(exchange->next(), owner));
   KEEL_ASSIGN_OR_RETURN(exchange->lock_, std::move(lock));
   if (exchange->IsCommitted()) KEEL_RETURN_IF_ERROR(exchange->MakeMoves());
   // A crash just before the commit has left an empty folder, which could pass for the old member.

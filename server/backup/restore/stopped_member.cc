@@ -65,6 +65,28 @@ class TailReader final : public wal::LogVisitor {
   const Index applied_;
 };
 
+// The temporary mirror of a store has links to the member's files. Whoever has written the store
+// chooses the names of its next files, and could make a write follow such a link to any place.
+class MirrorFileSystem final : public PosixFileSystem {
+ public:
+  Result<std::unique_ptr<AppendableFile>> OpenAppendable(const std::string& path,
+                                                         OpenMode mode) override {
+    KEEL_RETURN_IF_ERROR(CheckIsNoLink(path));
+    return PosixFileSystem::OpenAppendable(path, mode);
+  }
+  Result<std::unique_ptr<WritableFile>> OpenWritable(const std::string& path,
+                                                     OpenMode mode) override {
+    KEEL_RETURN_IF_ERROR(CheckIsNoLink(path));
+    return PosixFileSystem::OpenWritable(path, mode);
+  }
+
+ private:
+  static Status CheckIsNoLink(const std::string& path) {
+    if (std::error_code ignored; !fs::is_symlink(path, ignored)) return {};
+    return DataLoss("its store would overwrite its own file " + fs::path(path).filename().string());
+  }
+};
+
 class DirectoryReader {
  public:
   explicit DirectoryReader(const StoppedMemberOptions& options) : options_(options) {}
@@ -239,9 +261,11 @@ class DirectoryReader {
       if (type == fs::file_type::directory && name.starts_with("store-")) {
         KEEL_RETURN_IF_ERROR(Mirror(source, to + "/" + name));
       } else if (type == fs::file_type::regular) {
-        const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
-        KEEL_RETURN_IF_ERROR(MirrorFile({.from = source, .to = to + "/" + name},
-                                        is_old_sstable || name.ends_with(".values")));
+        const uint64_t number = FileNumberOf(name);
+        const bool is_old_sstable = name.ends_with(".ldb") && number < newest_log;
+        // A link with another name could pass for an old store, which is then emptied.
+        const bool never_changes = number != 0 && (is_old_sstable || name.ends_with(".values"));
+        KEEL_RETURN_IF_ERROR(MirrorFile({.from = source, .to = to + "/" + name}, never_changes));
       }
     }
     return is_kept_ ? disk_.SyncDirectory(to) : Status();
@@ -351,7 +375,7 @@ class DirectoryReader {
   }
 
   const StoppedMemberOptions options_;
-  PosixFileSystem disk_;
+  MirrorFileSystem disk_;
   encryption::EncryptedFiles files_{&disk_};
   std::unique_ptr<FileLock> lock_;
   std::string scratch_;

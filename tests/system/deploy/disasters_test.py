@@ -62,12 +62,21 @@ def address_of(host):
 def links_of_a_hijacked_keeld(host):
     """The user `keel` points the data directory, and then the target of a forged plan, to a folder of root."""
     as_keel = "cd /var/lib/keel; setpriv --reuid=keel --regid=keel --clear-groups sh -ec"
-    host.run(f"mkdir /srv/of-root; install -d -o keel -g keel /var/lib/keel; {as_keel} 'ln -s /srv/of-root data'")
+    assert "nothing to restore" in refusal(host, "--replace")  # The first command creates the user.
+    host.run(f"mkdir /srv/of-root; {as_keel} 'ln -s /srv/of-root data'")
     assert "Permission denied" in host.run(f"if keelctl cluster init --address {address_of(host)} 2>&1; then false; fi")
     host.run(f"{as_keel} 'rm data; mkdir -p data/next; cd data; touch vote; printf \"1\\nvote\" >next/exchange; ln -s /srv/of-root before-1'")
     assert "Permission denied" in refusal(host, "--replace")
     assert host.run("ls -A /srv/of-root; stat -c %U /srv/of-root").split() == ["root"]
-    host.run("rm -r /var/lib/keel/data; mkdir /var/lib/keel/data")  # A new disk that is mounted there belongs to root too.
+    host.run("rm -r /var/lib/keel/data")
+
+
+def follow_advice_for_files_of_root(host):
+    """These are left by a copy that root has made."""
+    host.run("chown -R root: /var/lib/keel/data/wal")
+    said = refusal(host, "--replace --force")
+    assert "wal: Permission denied" in said, said
+    host.run(said.split("`")[1])
 
 
 def a_stale_survivor(a, b, c):
@@ -96,8 +105,10 @@ def a_survivor_ahead_of_the_archive(a, b, c):
         destroy(c)  # Every later write is on both of the other disks.
         load.wait_writes(20, 120)
         destroy(b)
+    follow_advice_for_files_of_root(a)
     said = a.run("keelctl restore --replace --force")
     assert "from the disk of this host" in said, said
+    assert not a.run("find /var/lib/keel ! -user keel -o ! -group keel")
     demand_nothing_lost(load, a)
     let_join(a, b, c)
 

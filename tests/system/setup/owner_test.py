@@ -1,80 +1,79 @@
-"""Tests that root restores into another user's directory with only the rights of that user.
+"""Tests that the user of keeld cannot lead root's restore to other files.
 
-tests/system/deploy/disasters_test.py does the same for the service, whose user is `keel`."""
+tests/system/deploy/disasters_test.py has the cases in which root works as the user `keel`."""
 
+import contextlib
+import fcntl
 import os
-import pathlib
-import shutil
+import signal
 import subprocess
-import tempfile
 
 import pytest
 
-from tests.support.site import keelctl
-
-OWNER = 54321
-pytestmark = pytest.mark.usefixtures("root")
-
-
-@pytest.fixture(params=[0o755, 0o700], ids=["open", "closed like the volumes of containers"])
-def parent(request):
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
-        os.chmod(folder, request.param)
-        yield pathlib.Path(folder)
+from tests.support.adaptive_timeout import wait_for
+from tests.support.settings import program_path
+from tests.support.site import ENVIRONMENT, keelctl
 
 
 @pytest.fixture
-def data(site, parent):
-    """The directory of a stopped member of OWNER. Only root can read its snapshot, `saved`."""
+def data(site):
+    """The directory of a killed member, whose store has a log that the next reader turns into an SSTable."""
     a, = site.start("a")
-    a.ctl("put", "k", "a large value " * 5000)
+    a.ctl("put", "k", "v")
+    a.send(signal.SIGTERM)
+    wait_for("it has stopped", lambda: not a.is_running())
+    a.init()
+    a.ctl("put", "k", "later")
     a.ctl("snapshot", "save", site.folder / "saved", "--plain")
-    (site.folder / "saved").chmod(0o600)
     a.kill()
-    shutil.copytree(a.folder / "data", parent / "data")
-    subprocess.run(["chown", "-R", f"{OWNER}:{OWNER}", parent / "data"], check=True)
-    return parent / "data"
+    return a.folder / "data"
 
 
-def restore(data, *words, **options):
-    return keelctl("restore", *words, f"--data-dir={data}", "--name=a", "--initial-cluster=a=http://127.0.0.1:1", **options)
-
-
-def owners_in(folder):
-    return {(path.lstat().st_uid, path.lstat().st_gid) for path in folder.rglob("*")}
-
-
-def test_all_new_files_belong_to_the_owner_although_only_root_can_read_the_backup(site, data):
-    os.chown(data / "kv", 0, 0)
-    restore(data, "--replace", fails=f"kv belongs to the user 0; root works there as the user {OWNER}, so run `chown -R")
-    os.chown(data / "kv", OWNER, OWNER)
-    assert "from the disk of this host" in restore(data, "--replace")
-    assert owners_in(data) == {(OWNER, OWNER)}
-    for command in (["restore", "--drill", "--initial-cluster=a=http://127.0.0.1:1"], ["snapshot", "restore"]):
-        subprocess.run(["find", data, "-mindepth", "1", "-delete"], check=True)
-        keelctl(*command, site.folder / "saved", f"--data-dir={data}", "--name=a")
-        assert owners_in(data) == {(OWNER, OWNER)}
-
-
-def test_a_link_does_not_lead_root_to_write_elsewhere(data):
-    elsewhere = data.parent / "elsewhere"
-    elsewhere.mkdir()
-    elsewhere.chmod(0o775)  # The owner must not get root's group either.
-    (data / "LOCK").unlink()
-    (data / "LOCK").symlink_to(elsewhere / "lock")
-    restore(data, "--replace", fails="LOCK")
-    (data / "LOCK").unlink()
-
-    # This looks like an exchange that was committed before a crash.
+@pytest.mark.usefixtures("root")
+@pytest.mark.parametrize("entry", ["VERSION", "next"])
+def test_root_refuses_the_member_of_another_user(data, entry):
     (data / "next").mkdir()
-    os.chown(data / "next", OWNER, OWNER)
-    (data / "next/exchange").write_text("1\nvote")
-    (data / "before-1").symlink_to(elsewhere)
-    (data / "VERSION").unlink()
-    own_groups = os.getgroups()
-    os.setgroups([0])
-    try:
-        restore(data, "--replace", fails="before-1/vote: Permission denied")
-    finally:
-        os.setgroups(own_groups)
-    assert not list(elsewhere.iterdir()) and elsewhere.stat().st_uid == 0
+    os.chown(data / entry, 54321, 54321)
+    keelctl("restore", "--replace", f"--data-dir={data}", "--name=a", "--initial-cluster=a=http://127.0.0.1:1",
+            fails="belongs to the user 54321: run this command as that user")
+    assert not list(data.glob("before-*"))
+
+
+@contextlib.contextmanager
+def paused_inspection(data, path):
+    """Runs a dry run, and holds it with a lease when it opens the path."""
+    handler = signal.signal(signal.SIGIO, lambda *_: None)
+    with open(path, "rb") as file:
+        fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        process = subprocess.Popen([program_path("keelctl"), "restore", "--dry-run", f"--data-dir={data}"],
+                                   env={**ENVIRONMENT, "KEELCTL_ENDPOINTS": "127.0.0.1:1"})
+        wait_for("keelctl opens the file", lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK, 120)
+        yield
+    process.wait()
+    signal.signal(signal.SIGIO, handler)
+
+
+def test_an_inspection_changes_nothing_through_files_that_become_links(site, data):
+    elsewhere = site.folder / "elsewhere"
+    elsewhere.mkdir()
+    (elsewhere / "file").write_text("unchanged")
+    store, = data.glob("kv/store-*")
+    # The names of the store's next SSTables seem old beside this log, which LevelDB ignores.
+    (store / "999999.x.log").touch()
+    links = {store / f"{number:06}.ldb": elsewhere / "file" for number in range(1, 40)}
+    links = {path: target for path, target in links.items() if not path.exists()}
+    links[data / "kv/store-0.values"] = elsewhere
+    for path in links:
+        path.touch()
+    with paused_inspection(data, store / "CURRENT"):
+        for path, target in links.items():
+            path.unlink()
+            path.symlink_to(target)
+    assert (elsewhere / "file").read_text() == "unchanged"
+
+
+def test_the_lock_is_not_created_through_a_link(site, data):
+    (data / "LOCK").unlink()
+    (data / "LOCK").symlink_to(site.folder / "elsewhere")
+    site["a"].restore("--replace", fails="LOCK")
+    assert not (site.folder / "elsewhere").exists()

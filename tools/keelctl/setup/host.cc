@@ -138,8 +138,6 @@ Status Host::Prepare() {
     // keeld may read the keys, but not change them. New files there get the folder's group.
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -g keel -m 2750 /etc/keel/ca"));
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -o keel -g keel -m 0700 /var/lib/keel"));
-    // The operator may have mounted a new disk there.
-    if (PathExists(data_dir_)) KEEL_RETURN_IF_ERROR(RunQuietly("chown -h keel:keel " + data_dir_));
   } else {
     const std::string& given = context_.flags().Text("dir");
     if (given.empty()) return InvalidArgument("--dir is empty: name a directory");

@@ -21,7 +21,7 @@ namespace keel::ctl {
 // The place at which the new member will be.
 struct RestoreSite {
   std::string data_dir;  // it may be missing or empty
-  FileOwner owner;       // makes all changes in that directory
+  FileOwner owner = {};  // makes all changes in that directory
   std::string encryption_key = {};
   std::string own_url = {};  // empty unless no other process can be at this address
   std::vector<std::string> former_urls = {};

@@ -1,5 +1,8 @@
 // restore: brings back a cluster from whatever is left of it, or makes a drill
 // (docs/design/recovery.md).
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include "base/text.h"
 #include "server/backup/restore/data_exchange.h"
 #include "tools/keelctl/cli/command.h"
@@ -103,14 +106,28 @@ std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
          "\n";
 }
 
+// keeld could not read root's new files, and its user could lead root through links to any place.
+Status CheckIsNotRootForOtherUser(const std::string& data_dir) {
+  for (const char* name : {"/VERSION", "/member", "/next"}) {
+    struct stat file{};
+    if (::geteuid() != 0 || ::lstat((data_dir + name).c_str(), &file) != 0 || file.st_uid == 0)
+      continue;
+    const std::string user = std::to_string(file.st_uid);
+    return FailedPrecondition("the member in " + data_dir + " belongs to the user " + user +
+                              ": run this command as that user, such as with `sudo -u '#" + user +
+                              "'`");
+  }
+  return {};
+}
+
 Status RestoreDirectory(CommandContext& context) {
   const FlagValues& flags = context.flags();
-  RestoreSite site{.data_dir = flags.Text("data-dir"),
-                   .owner = FileOwner::Of(flags.Text("data-dir"))};
+  RestoreSite site{.data_dir = flags.Text("data-dir")};
   KEEL_ASSIGN_OR_RETURN(site.encryption_key, MemberKeyOf(context));
   KEEL_ASSIGN_OR_RETURN(const backup::Keys keys, KeysOf(context));
   Restorer restorer(context, site, keys);
   if (flags.Switch("dry-run")) return restorer.ShowPlan();
+  KEEL_RETURN_IF_ERROR(CheckIsNotRootForOtherUser(site.data_dir));
   KEEL_RETURN_IF_ERROR(restore::DataExchange::Finish(site.data_dir, site.owner));
   restore::RestoreOptions options{.name = flags.Text("name"),
                                   .data_dir = site.data_dir,

@@ -378,7 +378,6 @@ ExitCode RunSnapshotRestore(CommandContext& context) {
                                   .drops_encryption = flags.Switch("drop-encryption"),
                                   .encryption_key = *member_key};
   if (options.data_dir.empty()) options.data_dir = options.name + ".keel";
-  files.WriteAs(FileOwner::Of(options.data_dir));
   auto progress = std::make_unique<Progress>(&context.terminal(), ProgressInBytes("restored"));
   options.on_progress = ShowRestoreProgress(progress.get());
   const auto restored = RestoreAny(context, options);

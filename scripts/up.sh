@@ -136,10 +136,9 @@ pid_of_member() {
   directory="$(member_directory "$1")"
   [[ -f "${directory}/pid" ]] || return 0
   pid="$(<"${directory}/pid")"
-  [[ "${pid}" =~ ^[0-9]+$ && -r "/proc/${pid}/cmdline" ]] || return 0
+  [[ "${pid}" =~ ^[0-9]+$ ]] || return 0
   # Another process may have received the same pid since.
-  if tr '\0' '\n' 2>/dev/null <"/proc/${pid}/cmdline" | grep -qxF -- "${KEEL_ROOT}/${directory}/data" ||
-    tr '\0' '\n' <"/proc/${pid}/cmdline" 2>/dev/null | grep -qxF -- "${directory}/data"; then
+  if grep -qsxzF -e "${KEEL_ROOT}/${directory}/data" -e "${directory}/data" "/proc/${pid}/cmdline"; then
     say "${pid}"
   fi
 }

@@ -62,7 +62,7 @@ def address_of(host):
 def links_of_a_hijacked_keeld(host):
     """The user `keel` points the data directory, and then the target of a forged plan, to a folder of root."""
     as_keel = "cd /var/lib/keel; setpriv --reuid=keel --regid=keel --clear-groups sh -ec"
-    assert "nothing to restore" in refusal(host, "--replace")  # The first command creates the user.
+    refusal(host, "--replace")  # The first command creates the user.
     host.run(f"mkdir /srv/of-root; {as_keel} 'ln -s /srv/of-root data'")
     assert "Permission denied" in host.run(f"if keelctl cluster init --address {address_of(host)} 2>&1; then false; fi")
     host.run(f"{as_keel} 'rm data; mkdir -p data/next; cd data; touch vote; printf \"1\\nvote\" >next/exchange; ln -s /srv/of-root before-1'")

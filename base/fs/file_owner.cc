@@ -1,6 +1,5 @@
 #include "base/fs/file_owner.h"
 
-#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -13,18 +12,13 @@ namespace keel {
 
 namespace {
 
-// The function of the C library would change all threads.
+// These calls change only this thread, whereas those of the C library would change all. setfsuid is
+// not enough, because the kernel checks the effective id for files such as those in /proc/sys.
 bool SetGroupsOfThread(const std::vector<gid_t>& groups) {
   return ::syscall(SYS_setgroups, groups.size(), groups.data()) == 0;
 }
-
-// These calls report no failure. But each returns the former id, so a repeat shows the result.
-bool SetFileIdsOfThread(uid_t user, gid_t group) {
-  ::setfsgid(group);
-  ::setfsuid(user);
-  return static_cast<gid_t>(::setfsgid(group)) == group &&
-         static_cast<uid_t>(::setfsuid(user)) == user;
-}
+bool SetGroupOfThread(gid_t group) { return ::syscall(SYS_setresgid, -1, group, -1) == 0; }
+bool SetUserOfThread(uid_t user) { return ::syscall(SYS_setresuid, -1, user, -1) == 0; }
 
 }  // namespace
 
@@ -42,19 +36,21 @@ FileOwner FileOwner::Of(const std::string& directory) {
 }
 
 Status FileOwner::Run(const std::function<Status()>& call) const {
-  if (user_ == 0) return call();
+  if (user_ == 0 || ::geteuid() == user_) return call();
   const std::string owner = "the owner of " + directory_;
+  const gid_t own_group = ::getegid();
   const Status status =
-      SetGroupsOfThread({}) && SetFileIdsOfThread(user_, group_)
+      SetGroupsOfThread({}) && SetGroupOfThread(group_) && SetUserOfThread(user_)
           ? call()
           : FailedPrecondition("root needs CAP_SETUID and CAP_SETGID to work as " + owner);
-  KEEL_CHECK(SetFileIdsOfThread(::geteuid(), ::getegid()));
+  KEEL_CHECK(SetUserOfThread(0) && SetGroupOfThread(own_group));
   (void)SetGroupsOfThread(own_groups_);  // it fails only if the groups have not changed
   if (status.code() != Code::kPermissionDenied) return status;
   return status.WithMessage(std::string(status.message()) + "; root works there as " + owner +
-                            ". If you have copied or mounted something there, give it to that user "
-                            "with `chown -R --reference=" +
-                            directory_ + " " + directory_ + "`, and make it writable");
+                            ". If you have copied or mounted something there, make it writable, "
+                            "and run `chown -R --reference=" +
+                            directory_ + " " + directory_ +
+                            "`. If you have linked another disk there, give that to the same user");
 }
 
 }  // namespace keel

@@ -1,8 +1,8 @@
-// Lets root change files as the user who owns them, as a restore does in the directory of a
+// Lets root use files as the user who owns them, as a restore does in the directory of a
 // service.
 //
 // That user can put a link in place of any file or folder there, at any moment. No check can
-// exclude that, but a change that is made with the user's own rights gains the user nothing. It
+// exclude that, but a call that is made with the user's own rights gains the user nothing. It
 // also gives new files the right owner at once.
 //
 // An object is a plain value, and any thread may use it. Run() affects only the calling thread.
@@ -26,7 +26,8 @@ class FileOwner {
   // or this process is not root, it returns the user of this process.
   [[nodiscard]] static FileOwner Of(const std::string& directory);
 
-  // Makes the call with the owner's rights to files. The call must start no thread or process.
+  // Makes the call with the owner's rights. The call may use Run() again, but must start no thread
+  // or process.
   Status Run(const std::function<Status()>& call) const;
 
  private:

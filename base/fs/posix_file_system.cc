@@ -211,7 +211,7 @@ Status ChangeAs(const FileOwner& owner, const std::string& what, const Call& cal
 
 Result<std::unique_ptr<ReadableFile>> PosixFileSystem::OpenReadable(const std::string& path,
                                                                     AccessPattern pattern) {
-  KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDONLY}));
+  KEEL_ASSIGN_OR_RETURN(PosixFile file, OpenAs(owner_, path, O_RDONLY));
   if (pattern == AccessPattern::kUncached) return std::make_unique<PosixUncached>(std::move(file));
   // The advice is optional, so a failure is ignored.
   (void)::posix_fadvise(file.descriptor(), 0, 0, AdviceOf(pattern));

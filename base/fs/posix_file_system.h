@@ -22,9 +22,8 @@ namespace keel {
 
 class PosixFileSystem : public FileSystem {
  public:
-  // From now on, all changes are made as this owner; reading is not affected. No other call may
-  // run.
-  void WriteAs(FileOwner owner) { owner_ = std::move(owner); }
+  // From now on, this owner opens all files and makes all changes. No other call may run meanwhile.
+  void ActAs(FileOwner owner) { owner_ = std::move(owner); }
 
   Result<std::unique_ptr<ReadableFile>> OpenReadable(const std::string& path,
                                                      AccessPattern pattern) override;

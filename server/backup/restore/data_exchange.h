@@ -50,7 +50,7 @@ class DataExchange {
  private:
   DataExchange(std::string directory, const FileOwner& owner)
       : directory_(std::move(directory)), owner_(owner) {
-    files_.WriteAs(owner);
+    files_.ActAs(owner);
   }
 
   [[nodiscard]] std::string PlanPath() const { return next() + "/" + kPlanName; }

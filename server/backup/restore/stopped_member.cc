@@ -120,9 +120,10 @@ class DirectoryReader {
   Result<OldState> TakeOver(const RestoreOptions& options, const std::string& root,
                             const std::function<Status(const Status&)>& on_damage) {
     is_kept_ = true;
+    disk_.ActAs(options_.owner);
     KEEL_RETURN_IF_ERROR(ReadRecord());
     KEEL_RETURN_IF_ERROR(LoadKeys({PathOf("wal")}));
-    // The owner reads the old files too, or a link could get it a copy of any file.
+    // The mirror does not only use `disk_`, and a link must not get the owner a copy of any file.
     KEEL_RETURN_IF_ERROR(options_.owner.Run([&] { return MirrorStore(root); }));
     KEEL_ASSIGN_OR_RETURN(auto engine, restore::OpenState(options, root));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options.version_max},

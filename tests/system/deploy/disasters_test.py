@@ -63,20 +63,25 @@ def links_of_a_hijacked_keeld(host):
     """The user `keel` points the data directory, and then the target of a forged plan, to a folder of root."""
     as_keel = "cd /var/lib/keel; setpriv --reuid=keel --regid=keel --clear-groups sh -ec"
     refusal(host, "--replace")  # The first command creates the user.
-    host.run(f"mkdir /srv/of-root; {as_keel} 'ln -s /srv/of-root data'")
+    host.run(f"mkdir /var/lib/keel/of-root; {as_keel} 'ln -s /var/lib/keel/of-root data'")
     assert "Permission denied" in host.run(f"if keelctl cluster init --address {address_of(host)} 2>&1; then false; fi")
-    host.run(f"{as_keel} 'rm data; mkdir -p data/next; cd data; touch vote; printf \"1\\nvote\" >next/exchange; ln -s /srv/of-root before-1'")
-    assert "Permission denied" in refusal(host, "--replace")
-    assert host.run("ls -A /srv/of-root; stat -c %U /srv/of-root").split() == ["root"]
-    host.run("rm -r /var/lib/keel/data")
+    host.run(f"{as_keel} 'rm data; mkdir -p data/next; cd data; touch vote; printf \"1\\nvote\" >next/exchange; ln -s /var/lib/keel/of-root before-1'")
+    said = refusal(host, f"--replace --address {address_of(host)}")
+    assert "before-1/vote: Permission denied" in said, said
+    host.run(f"{as_keel} 'ln -sf /proc/sys/net/ipv4/ip_forward data/LOCK'")  # Here the kernel checks the effective id.
+    said = refusal(host, f"--replace --address {address_of(host)}")
+    assert "LOCK: Permission denied" in said, said
+    assert host.run("ls -A /var/lib/keel/of-root; stat -c %U /var/lib/keel/of-root").split() == ["root"]
+    host.run("rm -r /var/lib/keel/data /var/lib/keel/of-root")
 
 
 def follow_advice_for_files_of_root(host):
     """These are left by a copy that root has made."""
-    host.run("chown -R root: /var/lib/keel/data/wal")
-    said = refusal(host, "--replace --force")
-    assert "wal: Permission denied" in said, said
-    host.run(said.split("`")[1])
+    for files, refused in (("wal", "/wal"), ("wal/*", ".wal")):
+        host.run(f"chown root: /var/lib/keel/data/{files}")
+        said = refusal(host, "--replace --force")
+        assert f"{refused}: Permission denied" in said, said
+        host.run(said.split("`")[1])
 
 
 def a_stale_survivor(a, b, c):

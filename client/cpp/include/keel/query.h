@@ -127,15 +127,15 @@ consteval bool Fits(bool may_be_null, bool is_condition) {
 }
 
 template <class Type, class Value>
-void WriteAs(const Value& value, JsonWriter* out) {
+void ActAs(const Value& value, JsonWriter* out) {
   if constexpr (kIsOptional<Value>) {
-    value.has_value() ? WriteAs<Type>(*value, out) : out->Literal("null");
+    value.has_value() ? ActAs<Type>(*value, out) : out->Literal("null");
   } else if constexpr (std::floating_point<Type> && std::is_arithmetic_v<Value>) {
     WriteJson(static_cast<Type>(value), out);
   } else if constexpr (JsonTime<Type> && std::same_as<Value, std::chrono::sys_days>) {
     out->Time(value.time_since_epoch());
   } else if constexpr (std::same_as<Type, Reference> && Integer<Value>) {
-    WriteAs<int64_t>(value, out);
+    ActAs<int64_t>(value, out);
   } else {
     if constexpr (Integer<Type> && Integer<Value>) {
       RequireJson(std::cmp_equal(+static_cast<Type>(value), +value),
@@ -166,7 +166,7 @@ JsonSource SourceFor(const Value& value) {
       Fits<FieldType<Field>, Value>(kIsCondition || kIsOptional<MemberOf<Field>>, kIsCondition),
       "the value does not have the type of its field");
   return {&value, [](const void* from, JsonWriter* out) {
-            WriteAs<FieldType<Field>>(*static_cast<const Value*>(from), out);
+            ActAs<FieldType<Field>>(*static_cast<const Value*>(from), out);
           }};
 }
 

@@ -245,7 +245,7 @@ Result<std::string> BackupSource::PlanArchive() {
 
 Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options,
                                                     const FileOwner& owner) {
-  files_.WriteAs(owner);
+  files_.ActAs(owner);
   options.files = &files_;
   options.snapshot = address_;
   options.keys = keys_;

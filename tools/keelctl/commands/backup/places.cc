@@ -151,8 +151,9 @@ SnapshotFiles::~SnapshotFiles() {
 
 Result<std::unique_ptr<ReadableFile>> SnapshotFiles::OpenReadable(const std::string& path,
                                                                   AccessPattern pattern) {
-  if (path != address_ || !(backup::IsUrl(path) || IsStream(path)))
-    return PosixFileSystem::OpenReadable(path, pattern);
+  if (path != address_) return PosixFileSystem::OpenReadable(path, pattern);
+  // ActAs() does not apply to the snapshot, which only root may be able to read.
+  if (!backup::IsUrl(path) && !IsStream(path)) return disk_.OpenReadable(path, pattern);
   KEEL_RETURN_IF_ERROR(failure_);
   auto file = OpenSnapshot(pattern);
   failure_ = file.status();

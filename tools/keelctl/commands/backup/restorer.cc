@@ -168,7 +168,7 @@ Result<BackupSource::Outcome> Restorer::Build(restore::RestoreOptions options) {
     return Status();
   };
   PosixFileSystem files;
-  files.WriteAs(owner_);
+  files.ActAs(owner_);
   options.files = &files;
   options.inherited_ring = evidence_.disk()->ring;
   BackupSource::Outcome outcome;

@@ -86,7 +86,7 @@ class ClusterInit {
     Host::Cluster cluster;
     KEEL_ASSIGN_OR_RETURN(restore::RestoreOptions options, host_->BeginCluster(&cluster));
     PosixFileSystem data_files;
-    data_files.WriteAs(host_->DataOwner());
+    data_files.ActAs(host_->DataOwner());
     options.files = &data_files;
     options.clock = &clock_;
     KEEL_ASSIGN_OR_RETURN(cluster.keys.ca, MakeCa());

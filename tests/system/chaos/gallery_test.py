@@ -52,7 +52,13 @@ def test_its_fault_breaks_only_the_buggy_version(source):
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @each_bug
-def test_all_faults_find_the_bug_and_never_raise_a_false_alarm(source):
+def test_all_faults_find_the_bug_and_raise_no_false_alarm(source):
     assert f"common_bugs.md#{FAULTS[source]}" in explore(source, "buggy", code=1)
+    explore(source, "fixed", code=0)
+
+
+@pytest.mark.soak
+@each_bug
+def test_twenty_explorations_raise_no_false_alarm(source):
     for _ in range(20):
         explore(source, "fixed", code=0)

@@ -247,12 +247,12 @@ def test_no_query_bypasses_the_serializer_of_an_alias_or_a_config():
     alias = typing_extensions.TypeAliasType("alias", Annotated[int, pydantic.PlainSerializer(str)])
 
     class Price(pydantic.BaseModel):
-        model_config = pydantic.ConfigDict(json_encoders={decimal.Decimal: float})
+        model_config = pydantic.ConfigDict(json_encoders={float: str})
         cents: alias
-        total: decimal.Decimal
+        total: float
 
     prices = keel.Table("prices", Price, indexes=["cents", "total"])
-    for values in ({"cents": 1}, {"total": decimal.Decimal(1)}):
+    for values in ({"cents": 1}, {"total": 1.5}):
         with pytest.raises(keel.InvalidArgumentError, match="modify on the full table"):
             prices.where(**values)
 

@@ -52,7 +52,7 @@ BatchStream::BatchStream(const Environment& environment, const CallContext& cont
 
 Flow BatchStream::OnMessage(std::string_view message) {
   google::protobuf::Arena arena;
-  auto& batch = *google::protobuf::Arena::CreateMessage<api::BatchRequest>(&arena);
+  auto& batch = *api::BatchRequest::default_instance().New(&arena);
   if (!batch.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
       std::cmp_greater(batch.calls_size(), kBatchCallsMax) ||
       std::cmp_greater(batch.cancelled_size(), kBatchCancelledMax)) {
@@ -202,7 +202,7 @@ void BatchStream::OnWritable() {
 void BatchStream::Flush() {
   while (!is_full_ && (owes_message_ || !turns_.empty())) {
     google::protobuf::Arena arena;
-    auto* const response = google::protobuf::Arena::CreateMessage<api::BatchResponse>(&arena);
+    auto* const response = api::BatchResponse::default_instance().New(&arena);
     TakeReplies(response);
     owes_message_ = false;
     const WriteResult result = environment_.host->SendBatch(

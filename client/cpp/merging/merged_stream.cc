@@ -127,7 +127,7 @@ void MergedStream::Flush() {
 
 void MergedStream::SendBatch() {
   google::protobuf::Arena arena;
-  auto& batch = *google::protobuf::Arena::CreateMessage<api::BatchRequest>(&arena);
+  auto& batch = *api::BatchRequest::default_instance().New(&arena);
   const size_t cancellations = std::min(cancelled_.size(), net::kBatchCancelledMax);
   const auto first_cancelled = cancelled_.end() - static_cast<ptrdiff_t>(cancellations);
   batch.mutable_cancelled()->Add(first_cancelled, cancelled_.end());
@@ -170,7 +170,7 @@ void MergedStream::OnPartialBatch() {
 
 void MergedStream::OnBatch(std::string_view message) {
   google::protobuf::Arena arena;
-  auto& batch = *google::protobuf::Arena::CreateMessage<api::BatchResponse>(&arena);
+  auto& batch = *api::BatchResponse::default_instance().New(&arena);
   if (!batch.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
     return End(Internal("the server's reply is invalid"));
   }

@@ -183,7 +183,7 @@ enum class TxnService : uint8_t { kEtcd, kKeel };
 Payload EncodeTxn(ApiContext& context, TxnService service, kv::Outcome&& outcome) {
   // The response has three small objects for each operation.
   google::protobuf::Arena arena;
-  auto& response = *google::protobuf::Arena::CreateMessage<api::TxnResponse>(&arena);
+  auto& response = *api::TxnResponse::default_instance().New(&arena);
   *response.mutable_header() = context.Header(outcome.revision);
   Write(std::move(std::get<kv::TxnResult>(outcome.answer)), outcome.revision, &response);
   if (service == TxnService::kKeel) {

@@ -4,7 +4,7 @@ help_soak() {
   cat <<'HELP'
 Usage: ./run soak NAME
 
-Runs one long check, of 10 to 75 minutes on two cores.
+Runs one long check, of ten minutes to a few hours on two cores.
 
   seeds       New seeds for the simulators, the model of the store and the API's fuzzer.
   faults      The system tests that are marked soak: long faults, the libraries under load, and the

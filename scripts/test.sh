@@ -11,7 +11,7 @@ asan       | 10 | real members under the address and undefined-behaviour sanitiz
 mutants    | 13 | the tests find every known bug that is put back in
 search     | 10 | every state of small clusters of Raft cores keeps the rules of safety
 tsan       | 10 | real members under the thread sanitizer
-slow       | 45 | the larger cases of the system tests, and backups in a real S3 server
+slow       | 60 | the larger cases of the system tests, and backups in a real S3 server
 release    | 40 | the files of ./run release and the Dockerfile work, and so do upgrades from the last version
 kubernetes | 15 | Keel as the store of a real Kubernetes node, and the Helm chart on that node"
 

@@ -281,7 +281,9 @@ class DirectoryReader {
       if (fs::copy_file(file.from, file.to, error))
         fs::permissions(file.to, fs::perms::owner_write, fs::perm_options::add, error);
     }
-    if (error) return ErrnoStatus(error.value(), "copy " + file.from);
+    if (error == std::errc::permission_denied) return ErrnoStatus(EACCES, "copy " + file.from);
+    // The fault may be in the place of the copy, so it must not count as damage of the member.
+    if (error) return FailedPrecondition(file.from + " cannot be copied: " + error.message());
     if (!is_kept_) return {};
     KEEL_ASSIGN_OR_RETURN(const auto copy, disk_.OpenWritable(file.to, OpenMode::kExisting));
     return copy->Sync();
